@@ -20,9 +20,20 @@ import (
 // failure. Times are measured from the start of the run. A process is a running client, a grant is one
 // acquired lock, and slack(d) allows for clock drift and rounding during a wait of d.
 
+// An operation names the method whose duration is checked. An acquisition goes by its callKind.
+type operation string
+
+const (
+	opExtend  operation = "Extend"
+	opRelease operation = "Release"
+	opRevoke  operation = "Revoke"
+	opStatus  operation = "Status"
+	opCheck   operation = "Check"
+)
+
 // checkContext checks that an operation that has just returned did not outlast its deadline (0 for
 // none), its client's Close, or a cancelation.
-func (r *run) checkContext(c *call, op string, began, deadline time.Duration) {
+func (r *run) checkContext(c *call, op operation, began, deadline time.Duration) {
 	// Time is virtual, so the operation must return at the very moment of its deadline.
 	if took := r.now() - began; deadline > 0 && took >= deadline {
 		r.check(waitsEndWithContext, took == deadline, c.names[0],
@@ -37,7 +48,7 @@ func (r *run) checkContext(c *call, op string, began, deadline time.Duration) {
 			"%s of %v returns %v after Close", op, c, late)
 	}
 
-	hasOwnContext := op == "Release" && c.End == releasesSoon
+	hasOwnContext := op == opRelease && c.End == releasesSoon
 	for _, at := range c.process.cancelations {
 		if at > began && !hasOwnContext {
 			r.check(waitsEndWithContext, r.now() == at, c.names[0],
@@ -51,7 +62,7 @@ const rounding = time.Millisecond
 
 // checkTimeouts checks that an operation that has just returned waited for at most two timeouts
 // after its first request, or after the masters' last reply.
-func (r *run) checkTimeouts(p *process, op string, began, timeout time.Duration) {
+func (r *run) checkTimeouts(p *process, op operation, began, timeout time.Duration) {
 	silentSince := began
 	for _, l := range p.links {
 		silentSince = max(silentSince, l.Traffic().LastReply.Sub(r.start))
@@ -81,13 +92,13 @@ func (r *run) checkAcquisition(c *call) {
 	// Before its last attempt, the call may have paused to make way for a rival.
 	lastAsked = max(lastAsked, c.lastAsked)
 
-	r.checkTimeouts(c.process, c.Call, lastAsked, c.acquisitionTimeout())
+	r.checkTimeouts(c.process, operation(c.Call), lastAsked, c.acquisitionTimeout())
 }
 
 // acquisitionTimeout returns the call's master timeout, plus allowances for its work after a grant.
 func (c *call) acquisitionTimeout() time.Duration {
 	timeout := c.timeout
-	if c.Call == "all" && c.timesGranted(c.names...) > 0 {
+	if c.Call == callAcquireAll && c.timesGranted(c.names...) > 0 {
 		// After a timeout, AcquireAll may wait as long again to give its locks back.
 		timeout += c.timeout
 	}
@@ -222,7 +233,7 @@ func (r *run) cleanUpTime(c *call, master int) (due time.Duration, answersInTime
 	for _, f := range r.plan.Faults {
 		if f.hits(c.process.number, master) && f.healedAt(&r.plan) > c.start {
 			first, last = min(first, max(f.At, c.start)), max(last, f.end())
-			onlyDelaysRequests := f.Kind == "stall" || f.Kind == "late"
+			onlyDelaysRequests := f.Kind == faultStall || f.Kind == faultLateRequests
 			if !onlyDelaysRequests { // allow for one more repetition
 				wait += longestPause + c.timeout
 			}
@@ -316,7 +327,7 @@ func (r *run) checkEntries(master int, key string) {
 // longestKeyTTL returns how long a master may keep a key that was requested with the given TTL.
 func (r *run) longestKeyTTL(master int, ttl time.Duration) time.Duration {
 	for _, f := range r.allFaults {
-		if f.Kind == "clock-back" && slices.Contains(f.Masters, master) {
+		if f.Kind == faultClockBack && slices.Contains(f.Masters, master) {
 			ttl += f.Amount // a key expires by the clock of its master
 		}
 	}
@@ -402,7 +413,7 @@ func (r *run) checkLastWrites() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, p := range r.processes {
-		usesOtherLibrary := func(c callerPlan) bool { return c.Client == p.number && c.Call == "other-library" }
+		usesOtherLibrary := func(c callerPlan) bool { return c.Client == p.number && c.Call == callOtherLibrary }
 		if slices.ContainsFunc(r.plan.Callers, usesOtherLibrary) {
 			continue // a link cannot tell the writes of that library from those of the client
 		}

@@ -23,26 +23,26 @@ import (
 // simply a call of p.Do. Besides enabling traces, c.Traced selects between variants of some calls.
 
 // calls maps each value of callerPlan.Call to the function that makes the call.
-var calls = map[string]func(*run, *call){
-	"acquire": func(r *run, c *call) { r.acquire(c, withCoverage(c.process.Acquire)) },
-	"try":     func(r *run, c *call) { r.acquire(c, withCoverage(c.process.TryAcquire)) },
-	"do":      (*run).do,
-	"lead":    (*run).lead,
-	"all":     (*run).acquireAll,
-	"names":   (*run).lockByName,
-	"nested":  (*run).doWithNestedSet,
+var calls = map[callKind]func(*run, *call){
+	callAcquire:    func(r *run, c *call) { r.acquire(c, withCoverage(c.process.Acquire)) },
+	callTryAcquire: func(r *run, c *call) { r.acquire(c, withCoverage(c.process.TryAcquire)) },
+	callDo:         (*run).do,
+	callLead:       (*run).lead,
+	callAcquireAll: (*run).acquireAll,
+	callNamesLock:  (*run).lockByName,
+	callNestedSet:  (*run).doWithNestedSet,
 
-	"fill-pools":    func(_ *run, c *call) { c.process.fillPools() },
-	"revoke":        (*run).revoke,
-	"check":         (*run).callCheck,
-	"bad-input":     (*run).passBadInput,
-	"other-library": (*run).lockWithOtherLibrary,
+	callFillPools:    func(_ *run, c *call) { c.process.fillPools() },
+	callRevoke:       (*run).revoke,
+	callCheck:        (*run).callCheck,
+	callBadInput:     (*run).passBadInput,
+	callOtherLibrary: (*run).lockWithOtherLibrary,
 }
 
 // start starts the goroutines of a caller: one for each lock, or a single one for AcquireAll.
 func (p *process) start(caller *callerPlan) {
 	perCall := 1
-	if caller.Call == "all" {
+	if caller.Call == callAcquireAll {
 		perCall = len(caller.names())
 	}
 
@@ -276,9 +276,9 @@ func (r *run) extend(c *call, h lockHandle) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c.process.lastCall = r.now()
-	r.checkContext(c, "Extend", began, c.Deadline)
+	r.checkContext(c, opExtend, began, c.Deadline)
 	r.checkExtension(h.grants, began)
-	r.checkPromptness(c, "Extend", began, timeLimit, err)
+	r.checkPromptness(c, opExtend, began, timeLimit, err)
 	return err
 }
 
@@ -308,8 +308,8 @@ func (r *run) workAndRelease(c *call, h lockHandle) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c.process.lastCall = r.now()
-	r.checkContext(c, "Release", began, deadline)
-	r.checkPromptness(c, "Release", began, timeLimit, err)
+	r.checkContext(c, opRelease, began, deadline)
+	r.checkPromptness(c, opRelease, began, timeLimit, err)
 	r.checkRelease(c, began)
 	r.expectCleanUp(c)
 }
@@ -318,8 +318,8 @@ func (r *run) workAndRelease(c *call, h lockHandle) {
 // reply from each master. A set may need several, because the client sends its releases a few at a
 // time.
 func (r *run) checkRelease(c *call, began time.Duration) {
-	if c.Call == "all" {
-		r.checkTimeouts(c.process, "Release", began, c.timeout)
+	if c.Call == callAcquireAll {
+		r.checkTimeouts(c.process, opRelease, began, c.timeout)
 		return
 	}
 	took := r.now() - began
@@ -335,7 +335,7 @@ func (r *run) revoke(c *call) {
 	r.mu.Lock()
 	shown := r.now()
 	p.lastCall = shown
-	r.checkTimeouts(p, "Status", readAt, p.timeout(p.TTL))
+	r.checkTimeouts(p, opStatus, readAt, p.timeout(p.TTL))
 	for _, h := range holders {
 		r.revoked[h.Owner] = shown
 	}
@@ -396,9 +396,9 @@ func (r *run) revokeAndCheck(c *call, holders []redlock.Holder, readAt, shown ti
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	p.lastCall = r.now()
-	r.checkContext(c, "Revoke", began, c.Deadline)
+	r.checkContext(c, opRevoke, began, c.Deadline)
 	if wait == 0 { // otherwise Revoke keeps asking until the holders are gone
-		r.checkTimeouts(p, "Revoke", began, p.timeout(p.TTL))
+		r.checkTimeouts(p, opRevoke, began, p.timeout(p.TTL))
 	}
 	r.checkRevocation(r.lock(name), holders, readAt, err)
 }
@@ -418,7 +418,7 @@ func (r *run) callCheck(c *call) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	p.lastCall, p.checks = r.now(), true
-	r.checkTimeouts(p, "Check", began, r.timeoutOfCheck(p, began))
+	r.checkTimeouts(p, opCheck, began, r.timeoutOfCheck(p, began))
 }
 
 // timeoutOfCheck returns the timeout that checkTimeouts applies to a call of Check or CheckLocks.
@@ -426,7 +426,7 @@ func (r *run) timeoutOfCheck(p *process, began time.Duration) time.Duration {
 	timeout := cmp.Or(p.Timeout, checkTimeout)
 	connecting := p.longestTrip()
 	hindersDials := func(f fault) bool {
-		return !slices.Contains([]string{"stall", "slow", "late", "swallow", "drop"}, f.Kind)
+		return !slices.Contains([]faultKind{faultStall, faultSlowReplies, faultLateRequests, faultBlackHole, faultDrop}, f.Kind)
 	}
 	if slices.ContainsFunc(r.plan.Faults, hindersDials) {
 		connecting += max(dialTimeout, 2*timeout) // go-redis may dial again

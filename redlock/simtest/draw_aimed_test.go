@@ -73,13 +73,13 @@ func (g *planGenerator) outagesDuringOneHold() {
 	g.addThreeClients()
 	ttl := g.Clients[target].TTL
 
-	f := g.outageAt(extending, oneOf(g, "drop", "drop", "swallow", "reset", "refuse", "restart", "stall", "cut"))
+	f := g.outageAt(extending, oneOf(g, faultDrop, faultDrop, faultBlackHole, faultReset, faultRefuse, faultRestart, faultStall, faultPartition))
 	f.Aim = nil // these outages begin at fixed times instead
 	f.For = min(f.For, ttl/6)
 	f.Clients = oneOf(g, []int{target}, []int{rival}, g.allClients(), g.allClients())
 	fills := g.percent(60)
 	if fills {
-		g.Clients[target].Idle, g.Clients[target].GoRedis = 18, ""
+		g.Clients[target].Idle, g.Clients[target].GoRedis = 18, goRedisDefaults
 	}
 
 	for i := range phases {
@@ -89,7 +89,7 @@ func (g *planGenerator) outagesDuringOneHold() {
 		if fills {
 			g.Callers = append(g.Callers, callerPlan{
 				Client: target,
-				Call:   "fill-pools",
+				Call:   callFillPools,
 				Locks:  []string{"none"},
 				Start:  start,
 			})
@@ -98,7 +98,7 @@ func (g *planGenerator) outagesDuringOneHold() {
 
 	g.addSteadyCaller(callerPlan{
 		Client:     target,
-		Call:       "acquire",
+		Call:       callAcquire,
 		AutoExtend: noLimit,
 		Hold:       phases*period + g.between(0, 4*second),
 	})
@@ -132,7 +132,7 @@ func (g *planGenerator) addOvertakenCall(lock string, start time.Duration, hitsR
 	minority := max((len(g.Masters)-1)/2, 1)
 	masters := g.subset(oneOf(g, minority, len(g.Masters)), g.allMasters())
 	late := fault{
-		Kind:    "late",
+		Kind:    faultLateRequests,
 		At:      start,
 		For:     oneOf(g, ms, 3*timeout, 4*timeout),
 		Amount:  g.ttl / 2,
@@ -142,7 +142,7 @@ func (g *planGenerator) addOvertakenCall(lock string, start time.Duration, hitsR
 	late.Aim = &aim{Client: target, Step: acquiring}
 
 	c := callerPlan{
-		Call:  "try",
+		Call:  callTryAcquire,
 		Locks: []string{lock},
 		Start: start + ms,
 		Hold:  g.between(2*timeout, 3*timeout),
@@ -151,7 +151,7 @@ func (g *planGenerator) addOvertakenCall(lock string, start time.Duration, hitsR
 		late.Aim.Step, late.Masters = repairing, masters[:1]
 		c.AutoExtend = noLimit
 		c.Hold += g.ttl / 3
-		g.Faults = append(g.Faults, fault{Kind: "flush", At: start + second, Masters: late.Masters})
+		g.Faults = append(g.Faults, fault{Kind: faultFlush, At: start + second, Masters: late.Masters})
 	}
 
 	g.Faults = append(g.Faults, late)
@@ -181,14 +181,14 @@ func (g *planGenerator) addPhase(p phase, lock string) {
 
 	after := 4*ttl + longestFault + recovery
 	afterRecovery := []callerPlan{
-		{Client: target, Call: "try", Start: after},
-		{Client: rival, Call: "acquire", Start: after + second, Hold: second},
-		{Client: target, Call: "acquire", Start: after + 3*second/2},
+		{Client: target, Call: callTryAcquire, Start: after},
+		{Client: rival, Call: callAcquire, Start: after + second, Hold: second},
+		{Client: target, Call: callAcquire, Start: after + 3*second/2},
 	}
 	for _, c := range slices.Concat(p.callers, afterRecovery) {
 		c.Start += start
 		c.Locks = []string{lock}
-		if c.Call == "all" {
+		if c.Call == callAcquireAll {
 			c.Locks = []string{lock, lock + " too"}
 		}
 		g.Callers = append(g.Callers, c)
@@ -202,7 +202,7 @@ func (g *planGenerator) drawPhase(s step, last bool) phase {
 	ttl := g.Clients[target].TTL
 	targetCall := callerPlan{Client: target, Call: g.anyCall(), Start: begin, Hold: oneOf(g, 20*ms, ttl/4)}
 	rivalCall := callerPlan{Client: rival, Call: g.waitingCall(), Start: begin + 10*ms, Hold: 20 * ms}
-	lateCall := callerPlan{Client: latecomer, Call: "acquire", Start: begin + 100*ms, Hold: 20 * ms}
+	lateCall := callerPlan{Client: latecomer, Call: callAcquire, Start: begin + 100*ms, Hold: 20 * ms}
 	hit := g.aimAt(s, last)
 
 	p := g.leadTargetTo(s, &targetCall, &rivalCall, &hit)
@@ -226,7 +226,7 @@ func (g *planGenerator) leadTargetTo(s step, targetCall, rivalCall *callerPlan, 
 	ttl := g.Clients[target].TTL
 	timeout := g.Clients[target].timeout(ttl)
 	missOneMaster := fault{
-		Kind:    "refuse",
+		Kind:    faultRefuse,
 		At:      begin - ms,
 		For:     timeout / 2,
 		Clients: []int{target},
@@ -243,12 +243,12 @@ func (g *planGenerator) leadTargetTo(s step, targetCall, rivalCall *callerPlan, 
 		}
 	case confirming: // a counter that is ahead of the others needs a confirmation
 		g.Masters[g.firstWrongClock()].Ahead = 3 * second
-		p.callers = []callerPlan{{Client: rival, Call: "try", Start: 100 * ms}}
+		p.callers = []callerPlan{{Client: rival, Call: callTryAcquire, Start: 100 * ms}}
 	case placingHold: // a minimum hold beyond the TTL needs an extension of its own
 		targetCall.MinHold = 3 * ttl
 		targetCall.Hold = oneOf(g, 20*ms, ttl/4, 2*ttl)
 		targetCall.AutoExtend = oneOf(g, 0, 0, noLimit)
-		targetCall.End = oneOf(g, "", "", cancelsHold)
+		targetCall.End = oneOf(g, releasesNormally, releasesNormally, cancelsHold)
 		targetCall.Extends = targetCall.AutoExtend == 0 && targetCall.Hold > ttl
 	case extending: // the work outlasts the TTL
 		targetCall.Hold = 2 * ttl
@@ -264,7 +264,7 @@ func (g *planGenerator) leadTargetTo(s step, targetCall, rivalCall *callerPlan, 
 	case releasing:
 		targetCall.MinHold = oneOf(g, 0, 0, ttl, 3*ttl)
 	case repeatingRelease: // an earlier outage hits the first release
-		first := g.outageAt(releasing, oneOf(g, "cut", "no-replies", "late", "swallow", "swallow", "refuse", "refuse"))
+		first := g.outageAt(releasing, oneOf(g, faultPartition, faultNoReplies, faultLateRequests, faultBlackHole, faultBlackHole, faultRefuse, faultRefuse))
 		first.For = g.between(min(timeout, ttl/10), ttl/4)
 		p.faults = []fault{first}
 		targetCall.MinHold = oneOf(g, 0, ttl, 3*ttl)
@@ -272,11 +272,11 @@ func (g *planGenerator) leadTargetTo(s step, targetCall, rivalCall *callerPlan, 
 			hit.Masters = first.Masters
 		}
 	case rollingBack: // the attempt fails, because a majority replies too late
-		first := g.outageAt(acquiring, "no-replies")
+		first := g.outageAt(acquiring, faultNoReplies)
 		first.For = timeout * 3 / 2
 		first.Masters = g.subset(len(g.Masters)/2+1, g.allMasters())
 		p.faults = []fault{first}
-		targetCall.Call = oneOf(g, "try", targetCall.Call)
+		targetCall.Call = oneOf(g, callTryAcquire, targetCall.Call)
 	case polling, subscribing, leaving: // the rival takes the lock first, so the target must wait
 		targetCall.Call = g.waitingCall()
 		rivalCall.Start = 0
@@ -292,7 +292,7 @@ func (g *planGenerator) leadTargetTo(s step, targetCall, rivalCall *callerPlan, 
 		rivalCall.Start = 0
 		rivalCall.Hold = 2 * ttl
 		rivalCall.AutoExtend = noLimit
-		*targetCall = callerPlan{Client: target, Call: "revoke", Start: begin, Slots: g.slotsOfLastKind()}
+		*targetCall = callerPlan{Client: target, Call: callRevoke, Start: begin, Slots: g.slotsOfLastKind()}
 	}
 	return p
 }
@@ -304,7 +304,7 @@ func (g *planGenerator) addAimedFault(p *phase, hit fault, last bool) {
 	isOutage := hit.Masters != nil
 
 	if isOutage && g.percent(25) { // a request that fails at once takes another path
-		hit.Kind = "refuse"
+		hit.Kind = faultRefuse
 		hit.For = g.between(ms, ttl/8)
 		hit.Amount = 0
 	}
@@ -312,21 +312,21 @@ func (g *planGenerator) addAimedFault(p *phase, hit fault, last bool) {
 
 	if g.percent(25) { // the client allows more time while a master is slow, and has no master to spare
 		p.faults = append(p.faults, fault{
-			Kind:    "slow",
+			Kind:    faultSlowReplies,
 			For:     ttl,
 			Amount:  timeout * 6 / 10,
 			Clients: []int{target},
 			Masters: g.subset(1, g.allMasters()),
 		})
-		p.callers = append(p.callers, callerPlan{Client: target, Call: "try"})
+		p.callers = append(p.callers, callerPlan{Client: target, Call: callTryAcquire})
 	}
 
 	if isOutage && g.percent(40) { // the caller gives up during the outage
 		during := *hit.Aim
 		during.After = g.between(ms, 3*timeout)
-		kind := "cancel"
+		kind := faultCancel
 		if last {
-			kind = oneOf(g, "cancel", "close", "close")
+			kind = oneOf(g, faultCancel, faultClose, faultClose)
 		}
 		p.faults = append(p.faults, fault{Kind: kind, Clients: []int{target}, Aim: &during})
 	}
@@ -334,7 +334,7 @@ func (g *planGenerator) addAimedFault(p *phase, hit fault, last bool) {
 
 // withRandomOptions gives a caller a random kind and options, without adding it to the plan.
 func (g *planGenerator) withRandomOptions(c callerPlan) callerPlan {
-	if c.Call == "revoke" {
+	if c.Call == callRevoke {
 		return c
 	}
 
@@ -356,22 +356,22 @@ func (g *planGenerator) firstWrongClock() int {
 // aimAt returns a random fault that is triggered by step s.
 func (g *planGenerator) aimAt(s step, mayEndTarget bool) fault {
 	outage := oneOf(g,
-		"cut", "cut", "refuse", "no-replies", "slow", "late", "drop", "swallow", "reset", "stall", "restart")
+		faultPartition, faultPartition, faultRefuse, faultNoReplies, faultSlowReplies, faultLateRequests, faultDrop, faultBlackHole, faultReset, faultStall, faultRestart)
 	f := g.outageAt(s, outage)
 	f.Aim.Ran = g.percent(40)
 
 	switch {
 	case mayEndTarget && g.percent(40):
-		return fault{Kind: oneOf(g, "close", "close", "crash", "vanish"), Clients: f.Clients, Aim: f.Aim}
+		return fault{Kind: oneOf(g, faultClose, faultClose, faultCrash, faultVanish), Clients: f.Clients, Aim: f.Aim}
 	case g.percent(15):
-		return fault{Kind: "cancel", Clients: f.Clients, Aim: f.Aim}
+		return fault{Kind: faultCancel, Clients: f.Clients, Aim: f.Aim}
 	}
 	return f
 }
 
 // outageAt returns an outage of one master, of a bare majority or of all. It is usually so short
 // that the guarantees on extensions and on leftover keys apply.
-func (g *planGenerator) outageAt(s step, kind string) fault {
+func (g *planGenerator) outageAt(s step, kind faultKind) fault {
 	n := len(g.Masters)
 	ttl := g.Clients[target].TTL
 	timeout := g.Clients[target].timeout(ttl)
@@ -382,11 +382,11 @@ func (g *planGenerator) outageAt(s step, kind string) fault {
 		shortest := min(timeout, ttl/10)
 		f.For = oneOf(g, g.between(shortest, ttl/6), g.between(shortest, ttl/6), g.between(ttl/4, ttl*3/4), ttl*5/4)
 	}
-	if kind == "slow" || kind == "late" {
+	if kind == faultSlowReplies || kind == faultLateRequests {
 		f.For = oneOf(g, ms, f.For)
 		f.Amount = oneOf(g, timeout*12/10, 3*timeout)
 	}
-	if kind == "late" && g.percent(50) { // the request arrives after the release that was meant to follow it
+	if kind == faultLateRequests && g.percent(50) { // the request arrives after the release that was meant to follow it
 		f.For = oneOf(g, ms, 3*timeout, 3*timeout)
 		f.Amount = ttl / 2
 	}

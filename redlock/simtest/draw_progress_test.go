@@ -44,10 +44,10 @@ func (g *planGenerator) idleAfterOtherLibrary() {
 	g.kinds = []kind{writer}
 	g.addNearClients(1)
 
-	g.Callers = append(g.Callers, callerPlan{Call: "other-library", Locks: []string{"a"}, Hold: 500 * ms})
-	g.addSteadyCaller(callerPlan{Call: "acquire", Start: 300 * ms})
+	g.Callers = append(g.Callers, callerPlan{Call: callOtherLibrary, Locks: []string{"a"}, Hold: 500 * ms})
+	g.addSteadyCaller(callerPlan{Call: callAcquire, Start: 300 * ms})
 	g.addSteadyCaller(callerPlan{
-		Call:     oneOf(g, "acquire", "do", "names"),
+		Call:     oneOf(g, callAcquire, callDo, callNamesLock),
 		Start:    2 * second,
 		Again:    8,
 		Rest:     g.between(100*ms, 400*ms),
@@ -64,16 +64,16 @@ func (g *planGenerator) longTimeout() {
 	client := &g.Clients[0]
 	client.TTL = g.ttl
 	client.Timeout = g.between(g.ttl*7/10, g.ttl*8/10)
-	client.GoRedis = "as-connect" // otherwise go-redis repeats the request by itself
+	client.GoRedis = goRedisLikeConnect // otherwise go-redis repeats the request by itself
 
-	g.addSteadyCaller(callerPlan{Call: oneOf(g, "acquire", "do", "all"), AutoExtend: noLimit, Hold: 2 * g.ttl})
+	g.addSteadyCaller(callerPlan{Call: oneOf(g, callAcquire, callDo, callAcquireAll), AutoExtend: noLimit, Hold: 2 * g.ttl})
 
 	if g.percent(50) {
 		at := g.between(g.ttl/4, g.ttl/3)
 		length := g.between(g.ttl/8, g.ttl/5)
-		g.addFault(at, length, g.allMasters(), "refuse", "refuse", "restart", "cut")
+		g.addFault(at, length, g.allMasters(), faultRefuse, faultRefuse, faultRestart, faultPartition)
 	} else { // the first retry is lost too
-		g.addFault(g.between(g.ttl*3/10, g.ttl/3), g.ttl/5, g.allMasters(), "swallow")
+		g.addFault(g.between(g.ttl*3/10, g.ttl/3), g.ttl/5, g.allMasters(), faultBlackHole)
 	}
 	g.Length = 2*g.ttl + second
 }
@@ -91,7 +91,7 @@ func (g *planGenerator) slowestMasters() {
 	if hasOutage {
 		answer = g.ttl / 10
 		at := g.between(g.ttl/4, g.ttl)
-		g.addFault(at, g.ttl/5, g.allMasters(), "cut", "refuse", "no-replies", "swallow", "stall", "restart")
+		g.addFault(at, g.ttl/5, g.allMasters(), faultPartition, faultRefuse, faultNoReplies, faultBlackHole, faultStall, faultRestart)
 	}
 	client.TTL = g.ttl
 	client.Timeout = max(answer, g.ttl/oneOf[time.Duration](g, 10, 8, 7, 4, 2))
@@ -99,7 +99,7 @@ func (g *planGenerator) slowestMasters() {
 		client.Trips[master] = answer / handshakeTrips
 	}
 
-	c := callerPlan{Call: oneOf(g, "acquire", "do", "all"), Hold: 3 * g.ttl, Extends: g.percent(30)}
+	c := callerPlan{Call: oneOf(g, callAcquire, callDo, callAcquireAll), Hold: 3 * g.ttl, Extends: g.percent(30)}
 	if !c.Extends {
 		c.AutoExtend = noLimit
 	}
@@ -118,14 +118,14 @@ func (g *planGenerator) setWithWrongClock() {
 	g.addNearClients(1)
 
 	g.addSteadyCaller(callerPlan{
-		Call:  "all",
+		Call:  callAcquireAll,
 		Locks: []string{"set"},
 		Many:  4 + g.intn(8),
 		Start: second,
 		Again: 1,
 		Rest:  second,
 	})
-	g.addFault(second/2, forever, []int{0}, "stall", "cut")
+	g.addFault(second/2, forever, []int{0}, faultStall, faultPartition)
 	g.Length = 4 * second
 }
 
@@ -145,13 +145,13 @@ func (g *planGenerator) shortLeases() {
 	clients := g.addNearClients(3 + g.intn(2))
 
 	const vanishAt = 6 * second
-	g.addSteadyCaller(callerPlan{Call: "acquire", AutoExtend: noLimit, Hold: vanishAt + g.between(0, g.ttl)})
+	g.addSteadyCaller(callerPlan{Call: callAcquire, AutoExtend: noLimit, Hold: vanishAt + g.between(0, g.ttl)})
 	for _, client := range clients[1:] {
-		g.addSteadyCaller(callerPlan{Client: client, Call: "acquire", Start: time.Duration(client) * 50 * ms})
+		g.addSteadyCaller(callerPlan{Client: client, Call: callAcquire, Start: time.Duration(client) * 50 * ms})
 	}
 
 	vanishing := clients[1 : len(clients)-1] // all but the holder and the last waiter
-	g.Faults = append(g.Faults, fault{Kind: "vanish", At: vanishAt, Clients: vanishing})
+	g.Faults = append(g.Faults, fault{Kind: faultVanish, At: vanishAt, Clients: vanishing})
 	g.Length = vanishAt + 4*second
 }
 
@@ -172,23 +172,23 @@ func (g *planGenerator) shortLeaseBehindVanished() {
 	g.Clients = append(g.Clients, survivor)
 
 	vanishAt := g.between(3*second, 9*second)
-	g.addSteadyCaller(callerPlan{Call: "acquire", AutoExtend: noLimit, Hold: vanishAt + second/2})
+	g.addSteadyCaller(callerPlan{Call: callAcquire, AutoExtend: noLimit, Hold: vanishAt + second/2})
 	g.fillOtherSlots()
 	for _, client := range vanishing {
-		g.addSteadyCaller(callerPlan{Client: client, Call: "acquire", Start: second + time.Duration(client)*10*ms})
+		g.addSteadyCaller(callerPlan{Client: client, Call: callAcquire, Start: second + time.Duration(client)*10*ms})
 	}
-	g.addSteadyCaller(callerPlan{Client: len(g.Clients) - 1, Call: "acquire", Start: 2 * second})
+	g.addSteadyCaller(callerPlan{Client: len(g.Clients) - 1, Call: callAcquire, Start: 2 * second})
 
 	g.Faults = []fault{
 		g.provokeLongReservations(vanishing),
-		{Kind: "vanish", At: vanishAt, Clients: vanishing},
+		{Kind: faultVanish, At: vanishAt, Clients: vanishing},
 	}
 	readerStays := g.percent(50)
 	if readerStays { // only the vanished writers stand between the survivor and a shared lock
 		g.makeReadersExcept(vanishing)
 		g.Callers[0].Hold = never
 	} else {
-		g.Faults = append(g.Faults, fault{Kind: "close", At: g.Callers[0].Hold + 20*ms, Clients: []int{0}})
+		g.Faults = append(g.Faults, fault{Kind: faultClose, At: g.Callers[0].Hold + 20*ms, Clients: []int{0}})
 	}
 	g.Length = vanishAt + 6*second
 }
@@ -196,7 +196,7 @@ func (g *planGenerator) shortLeaseBehindVanished() {
 // provokeLongReservations returns a fault for waiters that join the queue at 1 s. Replies just below
 // the master timeout of 500 ms make them ask for long reservations.
 func (g *planGenerator) provokeLongReservations(waiters []int) fault {
-	return fault{Kind: "slow", At: second, For: 200 * ms, Amount: 450 * ms, Clients: waiters, Masters: g.allMasters()}
+	return fault{Kind: faultSlowReplies, At: second, For: 200 * ms, Amount: 450 * ms, Clients: waiters, Masters: g.allMasters()}
 }
 
 // makeReadersExcept turns the callers of the given clients into writers, and all others into readers.
@@ -222,8 +222,8 @@ func (g *planGenerator) distantWaiterBehindHolds() {
 	}
 
 	hold := g.between(200*ms, 300*ms)
-	g.addSteadyCaller(callerPlan{Call: "try", MinHold: hold, Again: 100, Rest: 25 * ms})
-	g.addSteadyCaller(callerPlan{Client: 1, Call: "acquire", Start: hold / 2})
+	g.addSteadyCaller(callerPlan{Call: callTryAcquire, MinHold: hold, Again: 100, Rest: 25 * ms})
+	g.addSteadyCaller(callerPlan{Client: 1, Call: callAcquire, Start: hold / 2})
 	g.Length = 3 * second
 }
 
@@ -238,7 +238,7 @@ func (g *planGenerator) waiterWithoutMessages() {
 	waiter.TTL, waiter.Timeout = g.ttl, 0 // a worker of such a master outlives Close by up to a second
 
 	hold := g.between(7*second, 8*second)
-	g.addSteadyCaller(callerPlan{Call: "acquire", AutoExtend: noLimit, Hold: hold})
+	g.addSteadyCaller(callerPlan{Call: callAcquire, AutoExtend: noLimit, Hold: hold})
 	g.addSteadyCaller(callerPlan{Client: 1, Call: g.waitingCall(), Start: g.between(100*ms, second)})
 	g.Length = hold + 2*second
 }
@@ -253,7 +253,7 @@ func (g *planGenerator) standbysVanishWithTheHolder() {
 	clients := g.addNearClients(oneOf(g, 3, 5, 6, 6))
 	survivor := len(clients) - 1
 	gone := clients[:survivor]
-	call := oneOf(g, "lead", "lead", "acquire")
+	call := oneOf(g, callLead, callLead, callAcquire)
 	for _, client := range gone {
 		g.Clients[client].Cold = false
 		for master := range g.Masters {
@@ -270,7 +270,7 @@ func (g *planGenerator) standbysVanishWithTheHolder() {
 	vanishAt := g.between(3*second, 9*second)
 	g.Faults = []fault{
 		g.provokeLongReservations(gone[1:]),
-		{Kind: "vanish", At: vanishAt, Clients: gone},
+		{Kind: faultVanish, At: vanishAt, Clients: gone},
 	}
 	g.Length = vanishAt + g.ttl + 4*second
 }
@@ -292,11 +292,11 @@ func (g *planGenerator) waiterWithALaterTime() {
 
 	// Client 0, the waiter, makes an early call before master 2 goes down for good. The other clients
 	// start without connections, and so never see that master.
-	g.addSteadyCaller(callerPlan{Call: "try", Locks: []string{"early"}})
+	g.addSteadyCaller(callerPlan{Call: callTryAcquire, Locks: []string{"early"}})
 	for _, client := range []int{1, 2} {
 		g.addSteadyCaller(callerPlan{
 			Client: client,
-			Call:   oneOf(g, "acquire", "do"),
+			Call:   oneOf(g, callAcquire, callDo),
 			Start:  start,
 			Again:  turns,
 			Hold:   hold,
@@ -304,7 +304,7 @@ func (g *planGenerator) waiterWithALaterTime() {
 	}
 	g.addSteadyCaller(callerPlan{Call: g.waitingCall(), Start: start + g.between(2*hold, 4*hold)})
 
-	g.Faults = []fault{{Kind: "restart", At: second / 2, Masters: []int{2}}}
+	g.Faults = []fault{{Kind: faultRestart, At: second / 2, Masters: []int{2}}}
 	g.Length = start + 3*turns*hold
 }
 
@@ -323,7 +323,7 @@ func (g *planGenerator) queuedCallersGiveUp() {
 		for range g.kinds[0].slots() { // the rival fills all slots
 			g.Callers = append(g.Callers, callerPlan{
 				Client: rival,
-				Call:   "acquire",
+				Call:   callAcquire,
 				Locks:  lock,
 				Slots:  int(g.kinds[0]),
 				Start:  start,
@@ -332,7 +332,7 @@ func (g *planGenerator) queuedCallersGiveUp() {
 		}
 		for range 3 {
 			g.addSteadyCaller(callerPlan{
-				Call:  oneOf(g, "acquire", "do"),
+				Call:  oneOf(g, callAcquire, callDo),
 				Locks: lock,
 				Start: start + g.between(200*ms, 300*ms),
 				Hold:  100 * ms,
@@ -340,12 +340,12 @@ func (g *planGenerator) queuedCallersGiveUp() {
 		}
 
 		g.Faults = append(g.Faults, fault{
-			Kind:    "cancel",
+			Kind:    faultCancel,
 			At:      start + second,
 			Clients: []int{target},
 			Aim:     &aim{Client: target, Step: acquiring, Skip: i},
 		})
-		g.addSteadyCaller(callerPlan{Call: "acquire", Locks: lock, Start: start + 2*second})
+		g.addSteadyCaller(callerPlan{Call: callAcquire, Locks: lock, Start: start + 2*second})
 	}
 	g.Length = phases * period
 }
@@ -358,8 +358,8 @@ func (g *planGenerator) readerMissesMasters() {
 	g.kinds = []kind{reader}
 	g.addNearClients(1)
 
-	g.addSteadyCaller(callerPlan{Call: oneOf(g, "acquire", "try", "do"), Start: 100 * ms, Hold: 9 * second})
-	g.addFault(0, g.between(second/2, 3*second), g.subset(1, g.allMasters()), "refuse", "restart", "swallow")
+	g.addSteadyCaller(callerPlan{Call: oneOf(g, callAcquire, callTryAcquire, callDo), Start: 100 * ms, Hold: 9 * second})
+	g.addFault(0, g.between(second/2, 3*second), g.subset(1, g.allMasters()), faultRefuse, faultRestart, faultBlackHole)
 	g.Length = g.ttl
 }
 
@@ -373,11 +373,11 @@ func (g *planGenerator) holderExtendsDuringItsHold() {
 
 	minHold := g.between(2*g.ttl, 3*g.ttl)
 	g.addSteadyCaller(callerPlan{
-		Call:    oneOf(g, "acquire", "do", "all"),
+		Call:    oneOf(g, callAcquire, callDo, callAcquireAll),
 		MinHold: minHold,
 		Extends: true,
 		Hold:    minHold + g.ttl,
-		End:     oneOf(g, "", abandons),
+		End:     oneOf(g, releasesNormally, abandons),
 	})
 	g.addRandomFaults(g.intn(2), minHold)
 	g.Length = minHold + 2*g.ttl

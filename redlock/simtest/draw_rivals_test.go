@@ -43,7 +43,7 @@ func (g *planGenerator) briefRivals() {
 		for _, client := range append(g.allClients(), 0) { // client 0 has two callers
 			c := callerPlan{
 				Client: client,
-				Call:   oneOf(g, "try", "acquire", "do", "all", "all"),
+				Call:   oneOf(g, callTryAcquire, callAcquire, callDo, callAcquireAll, callAcquireAll),
 				Locks:  []string{name},
 				Start:  time.Duration(round)*second + g.between(0, trip/2),
 				Hold:   oneOf(g, 0, 0, g.between(0, 2*trip)),
@@ -52,7 +52,7 @@ func (g *planGenerator) briefRivals() {
 				c.Deadline = g.between(trip/2, 2*trip)
 			}
 			g.addSteadyCaller(c)
-			if c.Call == "all" { // it competes only for its first lock
+			if c.Call == callAcquireAll { // it competes only for its first lock
 				ownLock := name + " of " + strconv.Itoa(len(g.Callers))
 				g.Callers[len(g.Callers)-1].Locks = []string{name, ownLock}
 			}
@@ -78,13 +78,13 @@ func (g *planGenerator) changingQuorums() {
 		start := time.Duration(i) * period
 		client := g.intn(2)
 		g.Faults = append(g.Faults, fault{
-			Kind:    "refuse",
+			Kind:    faultRefuse,
 			At:      start,
 			For:     period / 2,
 			Clients: []int{client},
 			Masters: g.subset(n/2, g.allMasters()),
 		})
-		g.addSteadyCaller(callerPlan{Client: client, Call: "try", Start: start + ms})
+		g.addSteadyCaller(callerPlan{Client: client, Call: callTryAcquire, Start: start + ms})
 	}
 	g.Length = grants*period + g.ttl
 }
@@ -105,7 +105,7 @@ func (g *planGenerator) longOutage() {
 	g.Clients[waiter].Retry = second // fewer attempts make a cheaper plan
 
 	f := fault{
-		Kind:    oneOf(g, "refuse", "refuse", "refuse", "cut"),
+		Kind:    oneOf(g, faultRefuse, faultRefuse, faultRefuse, faultPartition),
 		At:      2 * second,
 		Clients: []int{waiter},
 		Masters: g.allMasters(),
@@ -117,14 +117,14 @@ func (g *planGenerator) longOutage() {
 	for i := range 3 { // the waiters of these locks poll at different times
 		lock := []string{strconv.Itoa(i)}
 		g.addSteadyCaller(callerPlan{
-			Call:       "acquire",
+			Call:       callAcquire,
 			Locks:      lock,
 			AutoExtend: noLimit,
 			Hold:       recovered + time.Duration(i)*1300*ms,
 		})
 		g.fillOtherSlots()
 
-		call := oneOf(g, "acquire", "do", "lead")
+		call := oneOf(g, callAcquire, callDo, callLead)
 		g.addSteadyCaller(callerPlan{Client: waiter, Call: call, Locks: lock, Start: second})
 	}
 	g.Length = recovered + 6*second
@@ -141,7 +141,7 @@ func (g *planGenerator) lateRevocations() {
 	for client := 1; client <= 2; client++ { // client 0 is the operator
 		g.addSteadyCaller(callerPlan{
 			Client: client,
-			Call:   oneOf(g, "acquire", "do"),
+			Call:   oneOf(g, callAcquire, callDo),
 			Again:  3,
 			Hold:   work,
 			Rest:   oneOf(g, 0, work),
@@ -153,7 +153,7 @@ func (g *planGenerator) lateRevocations() {
 
 	for range 3 {
 		g.Callers = append(g.Callers, callerPlan{
-			Call:  "revoke",
+			Call:  callRevoke,
 			Locks: []string{"a"},
 			Slots: g.slotsOfLastKind(),
 			Start: g.between(work/2, 2*g.ttl),
@@ -178,7 +178,7 @@ func (g *planGenerator) unbrokenStream() {
 	for client := range 2 {
 		g.addSteadyCaller(callerPlan{
 			Client: client,
-			Call:   oneOf(g, "acquire", "do"),
+			Call:   oneOf(g, callAcquire, callDo),
 			Start:  time.Duration(client) * hold / 2,
 			Again:  turns,
 			Hold:   hold,
@@ -201,7 +201,7 @@ func (g *planGenerator) holdersStopExtending() {
 	for i, k := range holderKinds {
 		lock := []string{strconv.Itoa(i)}
 		holder := callerPlan{
-			Call:    oneOf(g, "acquire", "try"),
+			Call:    oneOf(g, callAcquire, callTryAcquire),
 			Locks:   lock,
 			Hold:    g.between(g.ttl, 2*g.ttl),
 			End:     abandons,
@@ -216,7 +216,7 @@ func (g *planGenerator) holdersStopExtending() {
 		g.kinds = []kind{writer}
 		g.addSteadyCaller(callerPlan{
 			Client: oneOf(g, 0, 0, 0, 1),
-			Call:   oneOf(g, "acquire", "do", "lead"),
+			Call:   oneOf(g, callAcquire, callDo, callLead),
 			Locks:  lock,
 			Start:  g.between(g.ttl/10, g.ttl),
 		})
@@ -240,14 +240,14 @@ func (g *planGenerator) deadlinesDuringOutage() {
 		g.Masters[g.firstWrongClock()].Ahead = 3 * second
 	}
 
-	f := g.outageAt(s, oneOf(g, "cut", "no-replies", "stall", "refuse"))
+	f := g.outageAt(s, oneOf(g, faultPartition, faultNoReplies, faultStall, faultRefuse))
 	f.For = oneOf(g, ttl/2, ttl*5/4)
 	f.Masters = g.subset(oneOf(g, len(g.Masters)/2+1, len(g.Masters)), g.allMasters())
 	g.Faults = append(g.Faults, f)
 
 	for i := range 6 { // each deadline is about half of the previous one
 		c := callerPlan{
-			Call:     oneOf(g, "try", "acquire", "do", "names"),
+			Call:     oneOf(g, callTryAcquire, callAcquire, callDo, callNamesLock),
 			Start:    start,
 			Deadline: g.between(ttl>>(i+1), ttl>>i),
 			Hold:     ttl / 8,

@@ -34,7 +34,7 @@ func (g *planGenerator) mixed() {
 		g.addUnsteadyCaller(c)
 	}
 
-	for _, call := range []string{"revoke", "check", "bad-input", "other-library"} {
+	for _, call := range []callKind{callRevoke, callCheck, callBadInput, callOtherLibrary} {
 		if g.percent(20) {
 			g.Callers = append(g.Callers, callerPlan{
 				Client: oneOf(g, clients...),
@@ -73,7 +73,7 @@ func (g *planGenerator) busy() {
 	}
 
 	if g.percent(25) { // this caller does not wait, and may arrive during a gap
-		g.addSteadyCaller(callerPlan{Call: "try", Start: g.between(hold, 4*hold), Again: again, Hold: hold})
+		g.addSteadyCaller(callerPlan{Call: callTryAcquire, Start: g.between(hold, 4*hold), Again: again, Hold: hold})
 	}
 
 	g.maybeInvolveOtherLibrary(hold)
@@ -91,7 +91,7 @@ func (g *planGenerator) maybeInvolveOtherLibrary(hold time.Duration) {
 	switch g.intn(4) {
 	case 0: // another library competes for the lock
 		g.Callers = slices.Insert(g.Callers, 0, callerPlan{
-			Call:  "other-library",
+			Call:  callOtherLibrary,
 			Locks: []string{"a"},
 			Hold:  hold,
 			Again: g.intn(3),
@@ -110,7 +110,7 @@ func (g *planGenerator) skewTimeEstimates() {
 	const later = 7 * second
 	g.Masters = []clockPlan{{Ahead: oneOf(g, -3*second, -time.Hour)}, {}, {}}
 	g.Clients[0].Cold, g.Clients[0].Starts = true, false
-	g.Faults = append(g.Faults, fault{Kind: "restart", At: second / 2, Masters: []int{2}})
+	g.Faults = append(g.Faults, fault{Kind: faultRestart, At: second / 2, Masters: []int{2}})
 
 	g.Length += later
 	for i := range g.Callers {
@@ -118,7 +118,7 @@ func (g *planGenerator) skewTimeEstimates() {
 	}
 	// The other clients make an early call, while all three masters are still up.
 	for _, client := range g.allClients()[1:] {
-		g.Callers = append(g.Callers, callerPlan{Client: client, Call: "try", Locks: []string{"early"}})
+		g.Callers = append(g.Callers, callerPlan{Client: client, Call: callTryAcquire, Locks: []string{"early"}})
 	}
 }
 
@@ -127,7 +127,7 @@ func (g *planGenerator) skewTimeEstimates() {
 func (g *planGenerator) standbys() {
 	g.ttl = oneOf(g, second, g.ttl, 10*second)
 	clients := g.addNearClients(3 + g.intn(5))
-	call := oneOf(g, "lead", "lead", "acquire", "do")
+	call := oneOf(g, callLead, callLead, callAcquire, callDo)
 	vanishAt := g.between(9*second, 12*second)
 	// Client 0 is the holder. The waiters before firstSurvivor vanish: none, some, or all but the last.
 	firstSurvivor := oneOf(g, 1, 1, 1+g.intn(len(clients)-1), len(clients)-1, len(clients)-1)
@@ -139,7 +139,7 @@ func (g *planGenerator) standbys() {
 		holder.Hold = never
 		vanishing = append(vanishing, 0)
 	case 2: // the holder exits after its release
-		g.Faults = append(g.Faults, fault{Kind: "close", At: holder.Hold + 4*g.Clients[0].longestTrip(), Clients: []int{0}})
+		g.Faults = append(g.Faults, fault{Kind: faultClose, At: holder.Hold + 4*g.Clients[0].longestTrip(), Clients: []int{0}})
 	}
 	if g.percent(40) {
 		holder.TTL = max(10*second, g.Clients[0].TTL)
@@ -167,7 +167,7 @@ func (g *planGenerator) standbys() {
 	}
 
 	g.Faults = append(g.Faults, fault{
-		Kind:    oneOf(g, "vanish", "vanish", "vanish", "crash", "close"),
+		Kind:    oneOf(g, faultVanish, faultVanish, faultVanish, faultCrash, faultClose),
 		At:      vanishAt,
 		Clients: vanishing,
 	})
@@ -177,7 +177,7 @@ func (g *planGenerator) standbys() {
 // delayTickets gives the waiters of standbys slow replies while they join the queue.
 func (g *planGenerator) delayTickets(waiters []int) {
 	g.Faults = append(g.Faults, fault{
-		Kind:    "slow",
+		Kind:    faultSlowReplies,
 		At:      second,
 		For:     200 * ms,
 		Amount:  g.Clients[1].timeout(g.ttl) * oneOf[time.Duration](g, 6, 9) / 10,
@@ -189,7 +189,7 @@ func (g *planGenerator) delayTickets(waiters []int) {
 // holderDies generates a holder that dies, and one waiter that no message wakes.
 func (g *planGenerator) holderDies() {
 	g.addNearClients(2)
-	call := oneOf(g, "lead", "acquire", "do")
+	call := oneOf(g, callLead, callAcquire, callDo)
 	at := g.between(second, 3*second)
 
 	for client := range 2 {
@@ -202,7 +202,7 @@ func (g *planGenerator) holderDies() {
 		})
 	}
 
-	g.Faults = []fault{{Kind: oneOf(g, "vanish", "crash"), At: at + second, Clients: []int{0}}}
+	g.Faults = []fault{{Kind: oneOf(g, faultVanish, faultCrash), At: at + second, Clients: []int{0}}}
 	g.Length = at + g.Clients[0].TTL + 4*second
 }
 
@@ -223,7 +223,7 @@ func (g *planGenerator) races() {
 			start := time.Duration(race+1)*second - trip/2 + g.upTo(trip/10+1)
 			g.addSteadyCaller(callerPlan{
 				Client: client,
-				Call:   "try",
+				Call:   callTryAcquire,
 				Locks:  []string{strconv.Itoa(race)},
 				Start:  start,
 				Hold:   g.ttl / 4,
@@ -241,7 +241,7 @@ func (g *planGenerator) singleClient() {
 	at := g.between(second, 3*second)
 	length := oneOf(g, g.between(g.ttl/20, g.ttl/4), g.between(g.ttl*7/10, g.ttl*9/10), g.between(ms, 3*g.ttl))
 
-	g.addSteadyCaller(callerPlan{Call: "try", Start: at + ms})
+	g.addSteadyCaller(callerPlan{Call: callTryAcquire, Start: at + ms})
 	for i := range 4 {
 		c := callerPlan{
 			Call:  g.anyCall(),
@@ -254,7 +254,7 @@ func (g *planGenerator) singleClient() {
 		g.addCaller(c, steady)
 	}
 	g.Callers = append(g.Callers, callerPlan{
-		Call:   oneOf(g, "check", "revoke"),
+		Call:   oneOf(g, callCheck, callRevoke),
 		Locks:  []string{"0"},
 		Start:  at + 10*ms,
 		Traced: g.percent(50),
@@ -295,7 +295,7 @@ func (g *planGenerator) longHolder() {
 		g.kinds = []kind{reader}
 	}
 
-	g.addSteadyCaller(callerPlan{Call: "acquire", AutoExtend: noLimit, Hold: hold})
+	g.addSteadyCaller(callerPlan{Call: callAcquire, AutoExtend: noLimit, Hold: hold})
 	for _, client := range clients[1:] {
 		g.addSteadyCaller(callerPlan{
 			Client:     client,
@@ -324,7 +324,7 @@ func (g *planGenerator) faultyMaster() {
 		})
 	}
 
-	g.addFault(g.between(0, g.ttl/2), g.ttl/20, g.allMasters(), "flush", "restart-empty", "clock-ahead")
+	g.addFault(g.between(0, g.ttl/2), g.ttl/20, g.allMasters(), faultFlush, faultRestartEmpty, faultClockAhead)
 	g.Length = 2 * g.ttl
 }
 
@@ -346,7 +346,7 @@ func (g *planGenerator) revocations() {
 
 	g.Callers = append(g.Callers, callerPlan{
 		Client:  clients[0],
-		Call:    "revoke",
+		Call:    callRevoke,
 		Locks:   []string{"a"},
 		Slots:   g.slotsOfLastKind(),
 		Start:   g.ttl / 8,
@@ -379,21 +379,21 @@ func (g *planGenerator) manyLocks() {
 	g.Clients[0].Cold = false
 	g.Clients[0].Idle = oneOf(g, 0, 12, 12)
 	c := callerPlan{
-		Call:       oneOf(g, "all", "all", "acquire"),
+		Call:       oneOf(g, callAcquireAll, callAcquireAll, callAcquire),
 		Locks:      []string{"many"},
 		Many:       many,
 		Hold:       18 * second,
 		AutoExtend: noLimit,
 	}
-	if c.Call == "all" && g.percent(50) {
+	if c.Call == callAcquireAll && g.percent(50) {
 		c.AutoExtend, c.Extends = 0, true
 	}
 	g.addSteadyCaller(c)
 
 	f := oneOf(g,
-		fault{Kind: "drop"},
-		fault{Kind: "slow", Amount: 600 * ms},
-		fault{Kind: oneOf(g, "swallow", "swallow", "stall"), For: g.ttl / 5})
+		fault{Kind: faultDrop},
+		fault{Kind: faultSlowReplies, Amount: 600 * ms},
+		fault{Kind: oneOf(g, faultBlackHole, faultBlackHole, faultStall), For: g.ttl / 5})
 	f.At = g.between(4500*ms, 6500*ms)
 	f.Clients = []int{0}
 	f.Masters = g.allMasters()
@@ -408,11 +408,11 @@ func (g *planGenerator) smallPool() {
 	g.ttl = oneOf(g, 300*ms, 600*ms, second, 2*second)
 	g.extras = 0
 	g.addNearClients(1)
-	g.Clients[0].GoRedis = oneOf(g, "small-pool", "small-pool-one-dial", "small-pool-one-dial")
+	g.Clients[0].GoRedis = oneOf(g, goRedisSmallPool, goRedisSmallPoolOneDial, goRedisSmallPoolOneDial)
 	locks := oneOf(g, 1, 6, 6, 6)
 	for i := range locks {
 		g.addSteadyCaller(callerPlan{
-			Call:       "acquire",
+			Call:       callAcquire,
 			Locks:      []string{strconv.Itoa(i)},
 			Start:      g.between(0, g.ttl/3),
 			Hold:       4 * g.ttl,
@@ -422,11 +422,11 @@ func (g *planGenerator) smallPool() {
 
 	at := g.between(g.ttl, 2*g.ttl)
 	g.addFault(at, g.ttl/5, g.allMasters(),
-		"refuse", "refuse", "refuse", "restart", "restart", "cut", "swallow", "stall", "drop")
-	dialsFail := g.Faults[0].Kind == "refuse" || g.Faults[0].Kind == "restart"
+		faultRefuse, faultRefuse, faultRefuse, faultRestart, faultRestart, faultPartition, faultBlackHole, faultStall, faultDrop)
+	dialsFail := g.Faults[0].Kind == faultRefuse || g.Faults[0].Kind == faultRestart
 	if dialsFail && g.percent(70) { // the application's own dials fail too
 		g.Clients[0].Idle = 4
-		g.Callers = append(g.Callers, callerPlan{Call: "fill-pools", Locks: []string{"none"}, Start: at + ms, Again: 1})
+		g.Callers = append(g.Callers, callerPlan{Call: callFillPools, Locks: []string{"none"}, Start: at + ms, Again: 1})
 	}
 	g.Length = 5 * g.ttl
 }

@@ -288,7 +288,7 @@ func (g *planGenerator) drawExtras(c *clientPlan) {
 	if g.extra() {
 		c.GoRedis = oneOf(g, slices.Sorted(maps.Keys(goRedisOptions))...)
 	} else if g.percent(50) { // most applications use Connect, whose clients fail at once if a master refuses
-		c.GoRedis = "as-connect"
+		c.GoRedis = goRedisLikeConnect
 	}
 	if g.extra() {
 		c.Clock = clockPlan{Ahead: oneOf(g, 0, 5*second, -time.Hour, 24*time.Hour), Drift: oneOf(g, 0, -0.004, 0.004)}
@@ -313,9 +313,9 @@ func (g *planGenerator) addUnsteadyCaller(c callerPlan) {
 func (g *planGenerator) addCaller(c callerPlan, steady bool) {
 	client := &g.Clients[c.Client]
 	switch k := oneOf(g, g.kinds...); {
-	case c.Call == "names" || k == writer: // a plain exclusive lock
+	case c.Call == callNamesLock || k == writer: // a plain exclusive lock
 	case k == reader:
-		c.Shared = c.Call != "lead"
+		c.Shared = c.Call != callLead
 		c.OneEntry = c.Shared && g.percent(50)
 	default:
 		c.Slots = int(k)
@@ -324,7 +324,7 @@ func (g *planGenerator) addCaller(c callerPlan, steady bool) {
 	if c.Locks == nil {
 		c.Locks = []string{"a"}
 	}
-	if c.Call == "all" && c.Many == 0 {
+	if c.Call == callAcquireAll && c.Many == 0 {
 		c.Locks = oneOf(g, []string{"a", "b"}, []string{"a", "b", "c"}, []string{"0", "a"})
 	}
 
@@ -332,7 +332,7 @@ func (g *planGenerator) addCaller(c callerPlan, steady bool) {
 	c.Background = g.extra()
 	c.Reenters = g.extra()
 	// About half of the leaders return an error after losing their lock.
-	c.Fails = c.Call == "lead" && len(g.Callers)%2 == 0
+	c.Fails = c.Call == callLead && len(g.Callers)%2 == 0
 	if !steady {
 		g.drawLimits(&c, client)
 	}
@@ -357,7 +357,7 @@ func (g *planGenerator) drawLimits(c *callerPlan, client *clientPlan) {
 	if g.extra() {
 		c.TTL = 3 * ttl
 	}
-	if g.percent(25) && c.Call != "lead" {
+	if g.percent(25) && c.Call != callLead {
 		c.Deadline = g.between(time.Microsecond, oneOf(g, 3*client.longestTrip(), 5*timeout))
 	}
 	if g.extra() {
@@ -372,16 +372,18 @@ func (g *planGenerator) drawLimits(c *callerPlan, client *clientPlan) {
 	}
 	c.Extends = c.Extends || g.percent(30)
 	c.Linger = oneOf(g, 0, 0, ttl/2)
-	c.End = oneOf(g, "", "", "", "", abandons, cancelsHold, releasesSoon)
+	c.End = oneOf(g, releasesNormally, releasesNormally, releasesNormally, releasesNormally, abandons, cancelsHold, releasesSoon)
 }
 
 // waitingCall returns a random call that waits for its lock.
-func (g *planGenerator) waitingCall() string {
-	return oneOf(g, "acquire", "acquire", "do", "do", "all", "names", "lead")
+func (g *planGenerator) waitingCall() callKind {
+	return oneOf(g, callAcquire, callAcquire, callDo, callDo, callAcquireAll, callNamesLock, callLead)
 }
 
 // anyCall returns a random call that acquires a lock.
-func (g *planGenerator) anyCall() string { return oneOf(g, g.waitingCall(), g.waitingCall(), "try") }
+func (g *planGenerator) anyCall() callKind {
+	return oneOf(g, g.waitingCall(), g.waitingCall(), callTryAcquire)
+}
 
 func (g *planGenerator) allMasters() (all []int) {
 	for master := range g.Masters {
@@ -409,7 +411,7 @@ func (g *planGenerator) subset(n int, numbers []int) []int {
 
 // addFault adds a fault of one of the given kinds, which hits the given masters and either one
 // client or all.
-func (g *planGenerator) addFault(at, length time.Duration, masters []int, kinds ...string) {
+func (g *planGenerator) addFault(at, length time.Duration, masters []int, kinds ...faultKind) {
 	f := fault{
 		Kind:    oneOf(g, kinds...),
 		At:      at,
@@ -420,12 +422,12 @@ func (g *planGenerator) addFault(at, length time.Duration, masters []int, kinds 
 
 	timeout := g.Clients[f.Clients[0]].timeout(g.ttl)
 	switch f.Kind {
-	case "slow", "late":
+	case faultSlowReplies, faultLateRequests:
 		// The delay is below the master timeout, just above it, or up to a TTL above it.
 		f.Amount = oneOf(g, timeout*6/10, timeout*6/10, timeout*12/10, g.between(timeout, timeout+g.ttl))
-	case "clock-ahead", "clock-back":
+	case faultClockAhead, faultClockBack:
 		f.Amount = oneOf(g, 100*ms, 3*second)
-	case "client-clock":
+	case faultClientClock:
 		f.Amount = oneOf(g, second, -time.Hour)
 	}
 
@@ -447,7 +449,7 @@ func (g *planGenerator) addFault(at, length time.Duration, masters []int, kinds 
 
 // Lists of fault kinds, for addFault.
 var (
-	outages    = []string{"cut", "refuse", "no-replies", "slow", "late", "drop", "swallow", "stall", "stall", "restart"}
+	outages    = []faultKind{faultPartition, faultRefuse, faultNoReplies, faultSlowReplies, faultLateRequests, faultDrop, faultBlackHole, faultStall, faultStall, faultRestart}
 	everyFault = slices.Concat(outages, slices.Sorted(maps.Keys(faultEffects)))
 )
 
@@ -469,6 +471,6 @@ func (g *planGenerator) maybeLoseMinority(chance int) {
 	if spare > 0 && g.percent(chance) {
 		rightClocks := slices.DeleteFunc(g.allMasters(), func(master int) bool { return g.Masters[master].Ahead != 0 })
 		masters := g.subset(oneOf(g, 1, spare), rightClocks)
-		g.addFault(0, forever, masters, "cut", "refuse", "slow", "slow", "slow", "stall", "restart")
+		g.addFault(0, forever, masters, faultPartition, faultRefuse, faultSlowReplies, faultSlowReplies, faultSlowReplies, faultStall, faultRestart)
 	}
 }

@@ -11,7 +11,7 @@ import (
 // A fault affects the listed masters, the listed clients, or the links between them, depending on
 // its kind.
 type fault struct {
-	Kind    string        // a key of faultEffects
+	Kind    faultKind
 	At      time.Duration `yaml:",omitempty"`
 	For     time.Duration `yaml:",omitempty"` // its duration, or forever
 	Amount  time.Duration `yaml:",omitempty"` // the size of a delay or a clock jump
@@ -19,6 +19,31 @@ type fault struct {
 	Masters []int         `yaml:",flow,omitempty"`
 	Aim     *aim          `yaml:",flow,omitempty"` // the fault begins at the first such step after At, if there is one
 }
+
+// A faultKind selects what a fault does. The files in testdata depend on the values.
+type faultKind string
+
+const (
+	faultPartition    faultKind = "cut"
+	faultRefuse       faultKind = "refuse"
+	faultNoReplies    faultKind = "no-replies"
+	faultSlowReplies  faultKind = "slow"
+	faultLateRequests faultKind = "late"
+	faultDrop         faultKind = "drop"
+	faultReset        faultKind = "reset"
+	faultBlackHole    faultKind = "swallow"
+	faultStall        faultKind = "stall"
+	faultRestart      faultKind = "restart"
+	faultRestartEmpty faultKind = "restart-empty"
+	faultFlush        faultKind = "flush"
+	faultClockAhead   faultKind = "clock-ahead"
+	faultClockBack    faultKind = "clock-back"
+	faultClientClock  faultKind = "client-clock"
+	faultCancel       faultKind = "cancel"
+	faultClose        faultKind = "close"
+	faultCrash        faultKind = "crash"
+	faultVanish       faultKind = "vanish"
+)
 
 // A faultEffect sets exactly one of its three functions, which starts the fault. If the fault has a
 // duration, that function returns another that ends it.
@@ -38,28 +63,28 @@ var (
 )
 
 // faultEffects maps each value of fault.Kind to its implementation.
-var faultEffects = map[string]faultEffect{
+var faultEffects = map[faultKind]faultEffect{
 	// Network faults.
-	"cut":    {link: func(l *simredis.Link, _ fault) func() { return l.Break(partition) }},
-	"refuse": {link: func(l *simredis.Link, _ fault) func() { return l.Break(refusal) }},
-	"no-replies": {link: func(l *simredis.Link, _ fault) func() {
+	faultPartition: {link: func(l *simredis.Link, _ fault) func() { return l.Break(partition) }},
+	faultRefuse:    {link: func(l *simredis.Link, _ fault) func() { return l.Break(refusal) }},
+	faultNoReplies: {link: func(l *simredis.Link, _ fault) func() {
 		return l.Break(simredis.Fault{HoldsReplies: true})
 	}},
-	"slow": {link: func(l *simredis.Link, f fault) func() {
+	faultSlowReplies: {link: func(l *simredis.Link, f fault) func() {
 		return l.Break(simredis.Fault{ReplyDelay: f.Amount})
 	}},
-	"late": {link: func(l *simredis.Link, f fault) func() {
+	faultLateRequests: {link: func(l *simredis.Link, f fault) func() {
 		return l.Break(simredis.Fault{RequestDelay: f.Amount})
 	}},
-	"drop": {instant: true, link: func(l *simredis.Link, _ fault) func() {
+	faultDrop: {instant: true, link: func(l *simredis.Link, _ fault) func() {
 		l.Drop()
 		return nil
 	}},
-	"reset": {instant: true, link: func(l *simredis.Link, _ fault) func() {
+	faultReset: {instant: true, link: func(l *simredis.Link, _ fault) func() {
 		l.Reset()
 		return nil
 	}},
-	"swallow": {link: func(l *simredis.Link, _ fault) func() { // a proxy accepts connections, but forwards nothing
+	faultBlackHole: {link: func(l *simredis.Link, _ fault) func() { // a proxy accepts connections, but forwards nothing
 		heal := l.Break(simredis.Fault{HoldsRequests: true, HoldsReplies: true, Accepts: true})
 		return func() {
 			l.Drop()
@@ -68,35 +93,35 @@ var faultEffects = map[string]faultEffect{
 	}},
 
 	// Master faults. A clock that jumps ahead loses data, because keys expire early.
-	"stall":   {master: func(s *simredis.Server, _ fault) func() { return s.Stall() }},
-	"restart": {master: func(s *simredis.Server, _ fault) func() { return s.Stop() }},
-	"restart-empty": {losesData: true, master: func(s *simredis.Server, _ fault) func() {
+	faultStall:   {master: func(s *simredis.Server, _ fault) func() { return s.Stall() }},
+	faultRestart: {master: func(s *simredis.Server, _ fault) func() { return s.Stop() }},
+	faultRestartEmpty: {losesData: true, master: func(s *simredis.Server, _ fault) func() {
 		start := s.Stop()
 		s.Flush()
 		return start
 	}},
-	"flush": {instant: true, losesData: true, master: func(s *simredis.Server, _ fault) func() {
+	faultFlush: {instant: true, losesData: true, master: func(s *simredis.Server, _ fault) func() {
 		s.Flush()
 		return nil
 	}},
-	"clock-ahead": {instant: true, losesData: true, master: func(s *simredis.Server, f fault) func() {
+	faultClockAhead: {instant: true, losesData: true, master: func(s *simredis.Server, f fault) func() {
 		s.StepClock(f.Amount)
 		return nil
 	}},
-	"clock-back": {instant: true, master: func(s *simredis.Server, f fault) func() {
+	faultClockBack: {instant: true, master: func(s *simredis.Server, f fault) func() {
 		s.StepClock(-f.Amount)
 		return nil
 	}},
 
 	// Client faults. A crash closes the client's connections, whereas a client that vanishes leaves
 	// them open.
-	"client-clock": {instant: true, client: func(p *process, f fault) { p.clock.Step(f.Amount) }},
-	"cancel":       {instant: true, client: func(p *process, _ fault) { p.cancelCalls() }},
-	"close":        {instant: true, client: func(p *process, _ fault) { p.close() }},
-	"crash": {instant: true, client: func(p *process, _ fault) {
+	faultClientClock: {instant: true, client: func(p *process, f fault) { p.clock.Step(f.Amount) }},
+	faultCancel:      {instant: true, client: func(p *process, _ fault) { p.cancelCalls() }},
+	faultClose:       {instant: true, client: func(p *process, _ fault) { p.close() }},
+	faultCrash: {instant: true, client: func(p *process, _ fault) {
 		p.die(func(l *simredis.Link) { l.Break(refusal) })
 	}},
-	"vanish": {instant: true, client: func(p *process, _ fault) {
+	faultVanish: {instant: true, client: func(p *process, _ fault) {
 		p.die(func(l *simredis.Link) {
 			l.Drop()
 			l.Break(partition)
@@ -119,7 +144,7 @@ func (f fault) hits(client, master int) bool {
 
 // stepsClockOf reports whether the fault makes a client's wall clock jump.
 func (f fault) stepsClockOf(client int) bool {
-	return f.Kind == "client-clock" && slices.Contains(f.Clients, client)
+	return f.Kind == faultClientClock && slices.Contains(f.Clients, client)
 }
 
 // end returns the arrival time of the last packet that the fault delays.
@@ -134,7 +159,7 @@ func (f fault) end() time.Duration {
 }
 
 func (f fault) String() string {
-	text := f.Kind
+	text := string(f.Kind)
 	if f.Amount != 0 {
 		text += fmt.Sprint(" by ", f.Amount)
 	}

@@ -47,14 +47,14 @@ type clientPlan struct {
 	Idle           int           `yaml:",omitempty"` // connections that the application has left in each pool
 	Starts         bool          `yaml:",omitempty"` // it calls Start first
 	NoMessages     bool          `yaml:",omitempty"` // its masters cannot wake it, so it waits without a ticket
-	GoRedis        string        `yaml:",omitempty"` // a key of goRedisOptions
+	GoRedis        goRedisConfig `yaml:",omitempty"`
 	Clock          clockPlan     `yaml:",omitempty,flow"`
 }
 
 // A callerPlan describes a goroutine that makes the same call one or more times.
 type callerPlan struct {
 	Client int
-	Call   string   // a key of calls
+	Call   callKind
 	Locks  []string `yaml:",flow"`
 	// If Many is set, the caller uses that many locks, named after Locks[0]. Each lock has its own
 	// goroutine, unless the call is AcquireAll.
@@ -69,7 +69,7 @@ type callerPlan struct {
 	Extends  bool          `yaml:",omitempty"` // it calls Extend while it works
 	Fails    bool          `yaml:",omitempty"` // a leader's function returns an error after losing the lock
 	Reenters bool          `yaml:",omitempty"` // it acquires its lock again while it works
-	End      string        `yaml:",omitempty"` // how it gives up the lock; the default is a plain release
+	End      ending        `yaml:",omitempty"`
 
 	TTL        time.Duration `yaml:",omitempty"`
 	MinHold    time.Duration `yaml:",omitempty"`
@@ -82,17 +82,38 @@ type callerPlan struct {
 	Traced     bool          `yaml:",omitempty"` // enables all trace callbacks, and varies some calls
 }
 
+// A callKind selects what a caller does. The files in testdata depend on the values.
+type callKind string
+
+const (
+	callAcquire      callKind = "acquire"
+	callTryAcquire   callKind = "try"
+	callDo           callKind = "do"
+	callLead         callKind = "lead"
+	callAcquireAll   callKind = "all"
+	callNamesLock    callKind = "names"
+	callNestedSet    callKind = "nested"     // Do, whose job reenters its lock with AcquireAll
+	callFillPools    callKind = "fill-pools" // leaves idle connections in the go-redis pools
+	callRevoke       callKind = "revoke"
+	callCheck        callKind = "check"
+	callBadInput     callKind = "bad-input"
+	callOtherLibrary callKind = "other-library" // a plain SET NX lock
+)
+
 // Special values of a callerPlan's durations.
 const (
 	noWait  time.Duration = -1 // for MaxWait
 	noLimit time.Duration = -1 // for AutoExtend
 )
 
-// The values of callerPlan.End.
+// An ending is the way in which a caller gives up its lock.
+type ending string
+
 const (
-	abandons     = "abandons"
-	cancelsHold  = "cancels-hold"
-	releasesSoon = "releases-with-deadline" // on a context that is derived from the lock's
+	releasesNormally ending = ""
+	abandons         ending = "abandons"
+	cancelsHold      ending = "cancels-hold"
+	releasesSoon     ending = "releases-with-deadline" // on a context that is derived from the lock's
 )
 
 // String returns the plan in the YAML format of testdata.
@@ -205,7 +226,7 @@ func (c *callerPlan) options(client *clientPlan) (list optionList) {
 
 // extendLimit returns how long the caller's locks are extended automatically, or 0 if they are not.
 func (c *callerPlan) extendLimit() time.Duration {
-	unlimitedByDefault := c.AutoExtend == 0 && c.Call == "lead"
+	unlimitedByDefault := c.AutoExtend == 0 && c.Call == callLead
 	if c.AutoExtend < 0 || unlimitedByDefault {
 		return redlock.NoLimit
 	}

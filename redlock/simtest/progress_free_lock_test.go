@@ -88,7 +88,7 @@ func (r *run) checkFinishedEpisode(l *lock, c *call, err error) {
 			// answers may have needed a handshake.
 			trips += 3 * handshakeTrips
 		}
-		r.checkPromptness(c, c.Call, c.start, trips*c.process.longestTrip()+r.otherLibraryPause(c), err)
+		r.checkPromptness(c, operation(c.Call), c.start, trips*c.process.longestTrip()+r.otherLibraryPause(c), err)
 	}
 }
 
@@ -146,7 +146,7 @@ func (r *run) promptnessLimit(grants []*grant) time.Duration {
 
 // checkPromptness checks that a successful operation took at most bound, however slow the masters
 // outside its quorum are.
-func (r *run) checkPromptness(c *call, op string, began, bound time.Duration, err error) {
+func (r *run) checkPromptness(c *call, op operation, began, bound time.Duration, err error) {
 	quorumAnswers := !r.faultBegan(began) && !r.usedDeadConnection(c) && !r.handshakeExceedsTimeout(c, began)
 	if err != nil || bound >= never || !quorumAnswers {
 		return
@@ -163,7 +163,7 @@ func (r *run) checkPromptness(c *call, op string, began, bound time.Duration, er
 // client does not know the masters' time yet.
 func (r *run) quorumMayDisagree(c *call) bool {
 	isWrong := func(clock clockPlan) bool { return clock.Ahead != 0 }
-	stepsClock := func(f fault) bool { return f.Kind == "clock-ahead" || f.Kind == "clock-back" }
+	stepsClock := func(f fault) bool { return f.Kind == faultClockAhead || f.Kind == faultClockBack }
 	wrongClock := slices.ContainsFunc(r.plan.Masters, isWrong) || slices.ContainsFunc(r.plan.Faults, stepsClock)
 	return wrongClock || c.process.Cold || c.slots() > 1
 }

@@ -159,7 +159,7 @@ func (r *run) checkIdleTime(l *lock, waiters []*call) {
 // allowedDelay returns how long a free lock may take to reach a waiter, and the guarantee that applies.
 func (r *run) allowedDelay(l *lock, c *call) (time.Duration, *checker) {
 	overhead := 3*r.settleTime() + r.otherLibraryPause(c)
-	hasLed := c.Call == "lead" && len(c.grants) > 0
+	hasLed := c.Call == callLead && len(c.grants) > 0
 	if hasLed && !r.allHealthySince(c.since) {
 		// Lead first releases the lock that it has lost. No quorum grants that, so it waits for all
 		// masters.
@@ -167,7 +167,7 @@ func (r *run) allowedDelay(l *lock, c *call) (time.Duration, *checker) {
 	}
 
 	gone := r.deadHolder(l)
-	followsLeader := gone != nil && gone.Call == "lead" && c.Call == "lead"
+	followsLeader := gone != nil && gone.Call == callLead && c.Call == callLead
 
 	switch {
 	case followsLeader && l.watch.waiterVanished:

@@ -73,7 +73,7 @@ func (r *run) allowedRate(l *lock, c *call, waiters []*call) float64 {
 		// The link also counts the requests of the client's other callers.
 		const extensionsPerTTL, revocationsPerSecond = 7, 8
 		otherCallersRate += extensionsPerTTL / ttl.Seconds()
-		if caller.Call == "revoke" {
+		if caller.Call == callRevoke {
 			otherCallersRate += revocationsPerSecond
 		}
 	}

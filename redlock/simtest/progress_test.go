@@ -60,7 +60,7 @@ func (r *run) otherLibraryPause(c *call) (d time.Duration) {
 
 	for _, name := range c.Locks {
 		usesOtherLibrary := func(caller callerPlan) bool {
-			return caller.Call == "other-library" && slices.Contains(caller.Locks, name)
+			return caller.Call == callOtherLibrary && slices.Contains(caller.Locks, name)
 		}
 		if expected || slices.ContainsFunc(r.plan.Callers, usesOtherLibrary) {
 			d += gap

@@ -25,7 +25,7 @@ func (r *run) checkFailure(c *call, err error) {
 	timedOut := errors.Is(err, context.DeadlineExceeded) && c.Deadline > 0
 	contextEnded := canceled || timedOut
 	waited := r.now() - c.start
-	setLostALock := c.Call == "all" && (errors.Is(err, redlock.ErrExpired) || errors.Is(err, redlock.ErrLost))
+	setLostALock := c.Call == callAcquireAll && (errors.Is(err, redlock.ErrExpired) || errors.Is(err, redlock.ErrLost))
 	maxWaitPassed := c.MaxWait > 0 && (waited+slack(waited) >= c.MaxWait || r.hasClockJump(c))
 	closed := c.process.closed()
 
@@ -108,7 +108,7 @@ func (r *run) checkQueueOrder(l *lock, g *grant) {
 
 // queuesAtOnce reports whether a call enters the queue at its start, and stays until it returns.
 func queuesAtOnce(c *call) bool {
-	usesQueue := c.Call == "acquire" || c.Call == "do"
+	usesQueue := c.Call == callAcquire || c.Call == callDo
 	asksMastersFirst := c.Shared || c.slots() > 1
 	mayEnterAgain := c.MinHold > c.ttl // if the extension that places its hold fails
 	return usesQueue && !asksMastersFirst && !mayEnterAgain
@@ -125,7 +125,7 @@ func (r *run) checkWorkContext(c *call, h lockHandle) {
 			"%v has ended at %v, and the context of its work has not", g, g.ended)
 	}
 
-	endsWithCaller := c.Call == "do" || c.Call == "lead" || c.Call == "nested"
+	endsWithCaller := c.Call == callDo || c.Call == callLead || c.Call == callNestedSet
 	if h.ctx.Err() != nil && !endsWithCaller {
 		lost := slices.ContainsFunc(h.grants, func(g *grant) bool { return g.Err() != nil })
 		r.check(lossIsSignaled, lost, c.names[0],

@@ -58,7 +58,7 @@ type call struct {
 func (c *call) String() string { return c.owner }
 
 // waits reports whether the call waits for a holder.
-func (c *call) waits() bool { return c.Call != "try" && c.MaxWait >= 0 }
+func (c *call) waits() bool { return c.Call != callTryAcquire && c.MaxWait >= 0 }
 
 // overdue reports whether the maximum wait of the call has passed.
 func (c *call) overdue() bool {
@@ -199,7 +199,7 @@ func (r *run) finish(c *call, err error, locks ...*redlock.Lock) (grants []*gran
 		r.leaveEpisode(l, c, err)
 	}
 
-	r.checkContext(c, c.Call, c.start, c.Deadline)
+	r.checkContext(c, operation(c.Call), c.start, c.Deadline)
 	r.checkAcquisition(c)
 	r.checkMaxWait(c)
 	if err != nil {

@@ -8,11 +8,11 @@ import (
 // This file defines how long a fault may affect clients after it has cleared.
 
 // killsConnections reports whether the fault leaves connections that look open, but lose all packets.
-func (f fault) killsConnections() bool { return f.Kind == "drop" || f.Kind == "swallow" }
+func (f fault) killsConnections() bool { return f.Kind == faultDrop || f.Kind == faultBlackHole }
 
 // clearedAt returns when the fault's masters answer normally again.
 func (f fault) clearedAt(p *plan) time.Duration {
-	if f.Kind == "restart" || f.Kind == "restart-empty" {
+	if f.Kind == faultRestart || f.Kind == faultRestartEmpty {
 		return f.end() + p.Rejoin // a master does not count during its rejoin delay
 	}
 	return f.end()
@@ -31,7 +31,7 @@ func (f fault) healedAt(p *plan) time.Duration {
 	case f.killsConnections():
 		// A subscription finds out only by an unanswered PING that its connection is dead.
 		return f.clearedAt(p) + 20*time.Second
-	case f.Kind == "clock-back":
+	case f.Kind == faultClockBack:
 		f.At += f.Amount // keys expire by the clock of their master, so they stay that much longer
 	}
 	return f.clearedAt(p) + 5*time.Second

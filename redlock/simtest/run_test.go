@@ -81,14 +81,26 @@ type process struct {
 // go-redis turns these settings off with -1, because 0 selects the default.
 const noRetries, noTimeout = -1, -1
 
-// goRedisOptions lists go-redis configurations that applications may use.
-var goRedisOptions = map[string]func(*redis.Options){
-	"":                    func(*redis.Options) {},
-	"resp2":               func(o *redis.Options) { o.Protocol = 2 },
-	"small-pool":          func(o *redis.Options) { o.PoolSize = 4 },
-	"small-pool-one-dial": func(o *redis.Options) { o.PoolSize, o.DialerRetries = 4, 1 },
-	"no-timeouts":         func(o *redis.Options) { o.ReadTimeout, o.WriteTimeout = noTimeout, noTimeout },
-	"as-connect": func(o *redis.Options) {
+// A goRedisConfig names a go-redis configuration that applications may use.
+type goRedisConfig string
+
+const (
+	goRedisDefaults         goRedisConfig = ""
+	goRedisRESP2            goRedisConfig = "resp2"
+	goRedisSmallPool        goRedisConfig = "small-pool"
+	goRedisSmallPoolOneDial goRedisConfig = "small-pool-one-dial"
+	goRedisNoTimeouts       goRedisConfig = "no-timeouts"
+	goRedisLikeConnect      goRedisConfig = "as-connect"
+)
+
+// goRedisOptions maps each configuration to the function that applies it.
+var goRedisOptions = map[goRedisConfig]func(*redis.Options){
+	goRedisDefaults:         func(*redis.Options) {},
+	goRedisRESP2:            func(o *redis.Options) { o.Protocol = 2 },
+	goRedisSmallPool:        func(o *redis.Options) { o.PoolSize = 4 },
+	goRedisSmallPoolOneDial: func(o *redis.Options) { o.PoolSize, o.DialerRetries = 4, 1 },
+	goRedisNoTimeouts:       func(o *redis.Options) { o.ReadTimeout, o.WriteTimeout = noTimeout, noTimeout },
+	goRedisLikeConnect: func(o *redis.Options) {
 		o.MaxRetries = noRetries
 		o.DialerRetries = 1
 		o.ContextTimeoutEnabled = true
@@ -184,7 +196,7 @@ func (r *run) initializeStrictMode() {
 	first := &r.plan.Clients[0]
 	options := append(first.options(&r.plan),
 		redlock.WithTTL(time.Minute), redlock.WithMasterTimeout(10*time.Second), redlock.WithFenceRetention(0))
-	operator := r.connect(first.Trips, goRedisOptions[""], options...)
+	operator := r.connect(first.Trips, goRedisOptions[goRedisDefaults], options...)
 	defer operator.Close()
 
 	//lint:ignore SA1019 it must keep working

@@ -37,7 +37,7 @@ func toleranceOf(p *plan) tolerance {
 		if !f.effect().losesData {
 			continue
 		}
-		coveredByRejoinDelay := f.Kind == "restart-empty" && p.Rejoin > 0
+		coveredByRejoinDelay := f.Kind == faultRestartEmpty && p.Rejoin > 0
 		for _, master := range f.Masters {
 			loseCounters[master] = true
 			if !coveredByRejoinDelay {

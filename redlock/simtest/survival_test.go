@@ -117,7 +117,7 @@ func (r *run) absenceOf(g *grant, master int, limit time.Duration) absence {
 			return wholeAbsence // the master no longer has the key
 		}
 
-		onlyDelays := f.Kind == "slow" || f.Kind == "late"
+		onlyDelays := f.Kind == faultSlowReplies || f.Kind == faultLateRequests
 		if onlyDelays && answer+trips*f.Amount <= limit {
 			answer += trips * f.Amount
 			continue
