@@ -20,6 +20,12 @@ import (
 // failure. Times are measured from the start of the run. A process is a running client, a grant is one
 // acquired lock, and slack(d) allows for clock drift and rounding during a wait of d.
 
+const (
+	timeoutsPerRound = 2           // guarantees.md lets a call wait two master timeouts for an answer
+	fewTimeouts      = 10          // what "a few master timeouts" means
+	checkTimeout     = time.Second // the master timeout of a check, unless the client has chosen one
+)
+
 // An operation names the method whose duration is checked. An acquisition goes by its callKind.
 type operation string
 
@@ -68,7 +74,7 @@ func (r *run) checkTimeouts(p *process, op operation, began, timeout time.Durati
 		silentSince = max(silentSince, l.Traffic().LastReply.Sub(r.start))
 	}
 	if took := r.now() - silentSince; took > 0 {
-		r.check(callsTimeOut, took <= 2*timeout+slack(took), allLocks,
+		r.check(callsTimeOut, took <= timeoutsPerRound*timeout+slack(took), allLocks,
 			"%s of %v waits %v for silent masters; the timeout is %v", op, p, took, timeout)
 	}
 }
@@ -105,7 +111,7 @@ func (c *call) acquisitionTimeout() time.Duration {
 	if c.MinHold > c.ttl && c.timesGranted(c.names...) > 0 {
 		// The extension that places the minimum hold may take the whole first lease. checkTimeouts
 		// allows two timeouts, so each gets half of the lease.
-		timeout += c.firstLease() / 2
+		timeout += c.firstLease() / timeoutsPerRound
 	}
 	return timeout
 }
@@ -155,18 +161,18 @@ func (r *run) checkLoss(g *grant) {
 
 // chosenForRevocation reports whether an operator has seen a grant in a status, and has chosen to revoke it.
 func (r *run) chosenForRevocation(g *grant) bool {
-	shownAt, chosen := r.revoked[g.call.owner]
+	statusAt, chosen := r.revoked[g.call.owner]
 	if chosen && g.call.OneEntry {
 		// An entry is a single holder, which includes the readers that join it after Status.
-		shownAt = r.endOfEntry(g, shownAt)
+		statusAt = r.endOfEntry(g, statusAt)
 	}
-	return chosen && g.began <= shownAt
+	return chosen && g.began <= statusAt
 }
 
 // endOfEntry returns the last moment at which readers with g's owner could join the entry that
 // existed at the given time. An entry lasts as long as its readers overlap.
 func (r *run) endOfEntry(g *grant, at time.Duration) time.Duration {
-	end := at + 2*g.call.timeout // the entry may be that of an attempt
+	end := at + timeoutsPerRound*g.call.timeout // the entry may be that of an attempt
 	for _, reader := range r.lock(g.Name()).grants {
 		sharesEntry := reader != g && reader.call.owner == g.call.owner
 		if !sharesEntry || reader.began > end {
@@ -188,7 +194,7 @@ func (r *run) checkLossIsFinal(g *grant) {
 		stillLost := g.Err() != nil && g.Remaining() == 0 && context.Cause(g.Context()) != nil
 		r.check(lossIsSignaled, stillLost, g.Name(), "%v is valid again after: %v", g, g.loss)
 	} else if g.mustSurvive && r.now()-g.at > g.call.ttl {
-		r.check(locksSurvive, true, allLocks, "") // the lock outlived its TTL, which counts toward coverage
+		locksSurvive.cases.Add(1) // the lock outlived its TTL, which counts toward coverage
 	}
 }
 
@@ -333,11 +339,6 @@ func (r *run) longestKeyTTL(master int, ttl time.Duration) time.Duration {
 	}
 	return ttl + slack(ttl)
 }
-
-const (
-	fewTimeouts  = 10          // what "a few master timeouts" means
-	checkTimeout = time.Second // the master timeout of a check, unless the client has chosen one
-)
 
 // gracePeriods limits how long each kind of goroutine may keep running after Close.
 type gracePeriods struct {

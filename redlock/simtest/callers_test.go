@@ -19,8 +19,9 @@ import (
 // results to the checkers. r.begin and r.finish record the start and the result of an acquisition.
 // r.check records a violation of the named guarantee if its condition is false.
 //
-// withCoverage(f) returns f, and records that a plan has covered that part of the API. So withCoverage(p.Do)(...) is
-// simply a call of p.Do. Besides enabling traces, c.Traced selects between variants of some calls.
+// markCovered(f) records that a plan has used that part of the API. withCoverage(f) also returns f, so
+// withCoverage(p.Do)(...) is simply a call of p.Do. Besides enabling traces, c.Traced selects between
+// variants of some calls.
 
 // calls maps each value of callerPlan.Call to the function that makes the call.
 var calls = map[callKind]func(*run, *call){
@@ -76,7 +77,8 @@ type lockHandle struct {
 }
 
 func handleOf(l *redlock.Lock, grants []*grant) lockHandle {
-	return lockHandle{ctx: l.Context(), extend: withCoverage(l.Extend), release: withCoverage(l.Release), grants: grants}
+	markCovered(l.Extend, l.Release)
+	return lockHandle{ctx: l.Context(), extend: l.Extend, release: l.Release, grants: grants}
 }
 
 // acquire runs a job with Acquire or TryAcquire.
@@ -104,18 +106,20 @@ func (r *run) acquireAll(c *call) {
 		return
 	}
 
-	grants := r.finish(c, nil, withCoverage(set.Locks)()...)
+	markCovered(set.Locks, set.Bind, set.Context, set.Extend, set.Release)
+	grants := r.finish(c, nil, set.Locks()...)
 	r.checkValidityOfSet(c, set)
 
-	work, _ := withCoverage(set.Bind)(context.WithoutCancel(withCoverage(set.Context)())) // canceled when the locks end
-	r.workAndRelease(c, lockHandle{ctx: work, extend: withCoverage(set.Extend), release: withCoverage(set.Release), grants: grants})
+	work, _ := set.Bind(context.WithoutCancel(set.Context())) // canceled when the locks end
+	r.workAndRelease(c, lockHandle{ctx: work, extend: set.Extend, release: set.Release, grants: grants})
 }
 
 // checkValidityOfSet checks that a set does not outlast its first lock, and that Err agrees with Remaining.
 func (r *run) checkValidityOfSet(c *call, set *redlock.Locks) {
-	first := withCoverage(set.Lock)(c.names[0])
-	endsWithFirst := withCoverage(set.Remaining)() <= first.Remaining()
-	errAgrees := (withCoverage(set.Err)() == nil) == (set.Remaining() > 0)
+	markCovered(set.Lock, set.Remaining, set.Err)
+	first := set.Lock(c.names[0])
+	endsWithFirst := set.Remaining() <= first.Remaining()
+	errAgrees := (set.Err() == nil) == (set.Remaining() > 0)
 	r.check(lossIsSignaled, endsWithFirst && errAgrees, c.names[0],
 		"the set of %v is valid for %v, and its first lock for %v", c, set.Remaining(), first.Remaining())
 }
@@ -323,7 +327,8 @@ func (r *run) checkRelease(c *call, began time.Duration) {
 		return
 	}
 	took := r.now() - began
-	r.check(callsTimeOut, took <= 2*c.timeout+slack(c.timeout), c.names[0], "Release of %v takes %v", c, took)
+	r.check(callsTimeOut, took <= timeoutsPerRound*c.timeout+slack(c.timeout), c.names[0],
+		"Release of %v takes %v", c, took)
 }
 
 // revoke acts as an operator who revokes one holder or all, possibly long after Status showed them.
@@ -425,15 +430,14 @@ func (r *run) callCheck(c *call) {
 func (r *run) timeoutOfCheck(p *process, began time.Duration) time.Duration {
 	timeout := cmp.Or(p.Timeout, checkTimeout)
 	connecting := p.longestTrip()
-	hindersDials := func(f fault) bool {
-		return !slices.Contains([]faultKind{faultStall, faultSlowReplies, faultLateRequests, faultBlackHole, faultDrop}, f.Kind)
-	}
+	allowDials := []faultKind{faultStall, faultSlowReplies, faultLateRequests, faultBlackHole, faultDrop}
+	hindersDials := func(f fault) bool { return !slices.Contains(allowDials, f.Kind) }
 	if slices.ContainsFunc(r.plan.Faults, hindersDials) {
 		connecting += max(dialTimeout, 2*timeout) // go-redis may dial again
 	}
 	// A check also waits for a new connection, as long as the dial timeout allows. checkTimeouts
 	// allows two timeouts, so each gets half of that time.
-	timeout += connecting / 2
+	timeout += connecting / timeoutsPerRound
 
 	// A check asks in up to four steps: for the settings, the channels, other lists and the keys. If
 	// a master falls silent in the middle, the later steps may still count it as available, and each

@@ -73,7 +73,9 @@ func (g *planGenerator) outagesDuringOneHold() {
 	g.addThreeClients()
 	ttl := g.Clients[target].TTL
 
-	f := g.outageAt(extending, oneOf(g, faultDrop, faultDrop, faultBlackHole, faultReset, faultRefuse, faultRestart, faultStall, faultPartition))
+	outage := oneOf(g,
+		faultDrop, faultDrop, faultBlackHole, faultReset, faultRefuse, faultRestart, faultStall, faultPartition)
+	f := g.outageAt(extending, outage)
 	f.Aim = nil // these outages begin at fixed times instead
 	f.For = min(f.For, ttl/6)
 	f.Clients = oneOf(g, []int{target}, []int{rival}, g.allClients(), g.allClients())
@@ -264,7 +266,9 @@ func (g *planGenerator) leadTargetTo(s step, targetCall, rivalCall *callerPlan, 
 	case releasing:
 		targetCall.MinHold = oneOf(g, 0, 0, ttl, 3*ttl)
 	case repeatingRelease: // an earlier outage hits the first release
-		first := g.outageAt(releasing, oneOf(g, faultPartition, faultNoReplies, faultLateRequests, faultBlackHole, faultBlackHole, faultRefuse, faultRefuse))
+		outage := oneOf(g,
+			faultPartition, faultNoReplies, faultLateRequests, faultBlackHole, faultBlackHole, faultRefuse, faultRefuse)
+		first := g.outageAt(releasing, outage)
 		first.For = g.between(min(timeout, ttl/10), ttl/4)
 		p.faults = []fault{first}
 		targetCall.MinHold = oneOf(g, 0, ttl, 3*ttl)
@@ -356,7 +360,8 @@ func (g *planGenerator) firstWrongClock() int {
 // aimAt returns a random fault that is triggered by step s.
 func (g *planGenerator) aimAt(s step, mayEndTarget bool) fault {
 	outage := oneOf(g,
-		faultPartition, faultPartition, faultRefuse, faultNoReplies, faultSlowReplies, faultLateRequests, faultDrop, faultBlackHole, faultReset, faultStall, faultRestart)
+		faultPartition, faultPartition, faultRefuse, faultNoReplies, faultSlowReplies, faultLateRequests,
+		faultDrop, faultBlackHole, faultReset, faultStall, faultRestart)
 	f := g.outageAt(s, outage)
 	f.Aim.Ran = g.percent(40)
 

@@ -66,7 +66,11 @@ func (g *planGenerator) longTimeout() {
 	client.Timeout = g.between(g.ttl*7/10, g.ttl*8/10)
 	client.GoRedis = goRedisLikeConnect // otherwise go-redis repeats the request by itself
 
-	g.addSteadyCaller(callerPlan{Call: oneOf(g, callAcquire, callDo, callAcquireAll), AutoExtend: noLimit, Hold: 2 * g.ttl})
+	g.addSteadyCaller(callerPlan{
+		Call:       oneOf(g, callAcquire, callDo, callAcquireAll),
+		AutoExtend: noLimit,
+		Hold:       2 * g.ttl,
+	})
 
 	if g.percent(50) {
 		at := g.between(g.ttl/4, g.ttl/3)
@@ -91,7 +95,8 @@ func (g *planGenerator) slowestMasters() {
 	if hasOutage {
 		answer = g.ttl / 10
 		at := g.between(g.ttl/4, g.ttl)
-		g.addFault(at, g.ttl/5, g.allMasters(), faultPartition, faultRefuse, faultNoReplies, faultBlackHole, faultStall, faultRestart)
+		g.addFault(at, g.ttl/5, g.allMasters(),
+			faultPartition, faultRefuse, faultNoReplies, faultBlackHole, faultStall, faultRestart)
 	}
 	client.TTL = g.ttl
 	client.Timeout = max(answer, g.ttl/oneOf[time.Duration](g, 10, 8, 7, 4, 2))
@@ -196,7 +201,14 @@ func (g *planGenerator) shortLeaseBehindVanished() {
 // provokeLongReservations returns a fault for waiters that join the queue at 1 s. Replies just below
 // the master timeout of 500 ms make them ask for long reservations.
 func (g *planGenerator) provokeLongReservations(waiters []int) fault {
-	return fault{Kind: faultSlowReplies, At: second, For: 200 * ms, Amount: 450 * ms, Clients: waiters, Masters: g.allMasters()}
+	return fault{
+		Kind:    faultSlowReplies,
+		At:      second,
+		For:     200 * ms,
+		Amount:  450 * ms,
+		Clients: waiters,
+		Masters: g.allMasters(),
+	}
 }
 
 // makeReadersExcept turns the callers of the given clients into writers, and all others into readers.
@@ -358,7 +370,11 @@ func (g *planGenerator) readerMissesMasters() {
 	g.kinds = []kind{reader}
 	g.addNearClients(1)
 
-	g.addSteadyCaller(callerPlan{Call: oneOf(g, callAcquire, callTryAcquire, callDo), Start: 100 * ms, Hold: 9 * second})
+	g.addSteadyCaller(callerPlan{
+		Call:  oneOf(g, callAcquire, callTryAcquire, callDo),
+		Start: 100 * ms,
+		Hold:  9 * second,
+	})
 	g.addFault(0, g.between(second/2, 3*second), g.subset(1, g.allMasters()), faultRefuse, faultRestart, faultBlackHole)
 	g.Length = g.ttl
 }

@@ -139,7 +139,11 @@ func (g *planGenerator) standbys() {
 		holder.Hold = never
 		vanishing = append(vanishing, 0)
 	case 2: // the holder exits after its release
-		g.Faults = append(g.Faults, fault{Kind: faultClose, At: holder.Hold + 4*g.Clients[0].longestTrip(), Clients: []int{0}})
+		g.Faults = append(g.Faults, fault{
+			Kind:    faultClose,
+			At:      holder.Hold + 4*g.Clients[0].longestTrip(),
+			Clients: []int{0},
+		})
 	}
 	if g.percent(40) {
 		holder.TTL = max(10*second, g.Clients[0].TTL)
@@ -422,11 +426,17 @@ func (g *planGenerator) smallPool() {
 
 	at := g.between(g.ttl, 2*g.ttl)
 	g.addFault(at, g.ttl/5, g.allMasters(),
-		faultRefuse, faultRefuse, faultRefuse, faultRestart, faultRestart, faultPartition, faultBlackHole, faultStall, faultDrop)
+		faultRefuse, faultRefuse, faultRefuse, faultRestart, faultRestart,
+		faultPartition, faultBlackHole, faultStall, faultDrop)
 	dialsFail := g.Faults[0].Kind == faultRefuse || g.Faults[0].Kind == faultRestart
 	if dialsFail && g.percent(70) { // the application's own dials fail too
 		g.Clients[0].Idle = 4
-		g.Callers = append(g.Callers, callerPlan{Call: callFillPools, Locks: []string{"none"}, Start: at + ms, Again: 1})
+		g.Callers = append(g.Callers, callerPlan{
+			Call:  callFillPools,
+			Locks: []string{"none"},
+			Start: at + ms,
+			Again: 1,
+		})
 	}
 	g.Length = 5 * g.ttl
 }

@@ -18,6 +18,10 @@ const (
 	second = time.Second
 )
 
+// clockDrift is how fast or slow a drifting clock runs. Two clocks that drift apart differ by 0.8 %,
+// which is within redlock.DefaultDriftFactor.
+const clockDrift = 0.004
+
 // A planGenerator generates one plan. The plan's shape sets the timing of its callers and faults;
 // everything else is generated the same way for all shapes.
 //
@@ -190,7 +194,7 @@ func (g *planGenerator) drawMasters(family shape) {
 	}
 	for i := range g.Masters {
 		if g.extra() {
-			g.Masters[i].Drift = oneOf(g, -0.004, 0.004)
+			g.Masters[i].Drift = oneOf(g, -clockDrift, clockDrift)
 		}
 	}
 }
@@ -291,7 +295,10 @@ func (g *planGenerator) drawExtras(c *clientPlan) {
 		c.GoRedis = goRedisLikeConnect
 	}
 	if g.extra() {
-		c.Clock = clockPlan{Ahead: oneOf(g, 0, 5*second, -time.Hour, 24*time.Hour), Drift: oneOf(g, 0, -0.004, 0.004)}
+		c.Clock = clockPlan{
+			Ahead: oneOf(g, 0, 5*second, -time.Hour, 24*time.Hour),
+			Drift: oneOf(g, 0, -clockDrift, clockDrift),
+		}
 	}
 	c.OtherLibraries = g.rare()
 }
@@ -372,7 +379,8 @@ func (g *planGenerator) drawLimits(c *callerPlan, client *clientPlan) {
 	}
 	c.Extends = c.Extends || g.percent(30)
 	c.Linger = oneOf(g, 0, 0, ttl/2)
-	c.End = oneOf(g, releasesNormally, releasesNormally, releasesNormally, releasesNormally, abandons, cancelsHold, releasesSoon)
+	c.End = oneOf(g, releasesNormally, releasesNormally, releasesNormally, releasesNormally,
+		abandons, cancelsHold, releasesSoon)
 }
 
 // waitingCall returns a random call that waits for its lock.
@@ -449,7 +457,10 @@ func (g *planGenerator) addFault(at, length time.Duration, masters []int, kinds 
 
 // Lists of fault kinds, for addFault.
 var (
-	outages    = []faultKind{faultPartition, faultRefuse, faultNoReplies, faultSlowReplies, faultLateRequests, faultDrop, faultBlackHole, faultStall, faultStall, faultRestart}
+	outages = []faultKind{
+		faultPartition, faultRefuse, faultNoReplies, faultSlowReplies, faultLateRequests,
+		faultDrop, faultBlackHole, faultStall, faultStall, faultRestart,
+	}
 	everyFault = slices.Concat(outages, slices.Sorted(maps.Keys(faultEffects)))
 )
 
@@ -471,6 +482,7 @@ func (g *planGenerator) maybeLoseMinority(chance int) {
 	if spare > 0 && g.percent(chance) {
 		rightClocks := slices.DeleteFunc(g.allMasters(), func(master int) bool { return g.Masters[master].Ahead != 0 })
 		masters := g.subset(oneOf(g, 1, spare), rightClocks)
-		g.addFault(0, forever, masters, faultPartition, faultRefuse, faultSlowReplies, faultSlowReplies, faultSlowReplies, faultStall, faultRestart)
+		g.addFault(0, forever, masters,
+			faultPartition, faultRefuse, faultSlowReplies, faultSlowReplies, faultSlowReplies, faultStall, faultRestart)
 	}
 }

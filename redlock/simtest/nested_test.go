@@ -58,7 +58,12 @@ func (g *planGenerator) nestedSets() {
 		Locks:  []string{secondName("a")},
 		Hold:   oneOf(g, start+work/2, g.ttl, g.ttl),
 	})
-	g.addSteadyCaller(callerPlan{Call: callNestedSet, Start: start, Hold: work, MinHold: oneOf(g, 0, g.ttl, g.ttl, 2*g.ttl)})
+	g.addSteadyCaller(callerPlan{
+		Call:    callNestedSet,
+		Start:   start,
+		Hold:    work,
+		MinHold: oneOf(g, 0, g.ttl, g.ttl, 2*g.ttl),
+	})
 	g.addSteadyCaller(callerPlan{Client: 1, Call: g.anyCall(), Start: start + work + g.between(0, g.ttl/4)})
 
 	g.addRandomFaults(oneOf(g, 0, 0, 1), g.ttl)

@@ -131,13 +131,13 @@ func (r *run) mayFail(l *lock, c *call, err error) bool {
 func (r *run) promptnessLimit(grants []*grant) time.Duration {
 	p := grants[0].call.process
 	for _, g := range grants {
-		backing := 0
+		mastersWithKey := 0
 		for master := range p.links {
 			if r.responsive(master, g.call.start) && r.keyTTL(master, g.key(), g.call.owner) > g.call.timeout {
-				backing++
+				mastersWithKey++
 			}
 		}
-		if backing < p.quorum() {
+		if mastersWithKey < p.quorum() {
 			return never // the call needs the slower masters for its quorum
 		}
 	}
@@ -171,8 +171,9 @@ func (r *run) quorumMayDisagree(c *call) bool {
 // checkLaterLocks checks that AcquireAll holds no later name while it waits for one. Otherwise it
 // could deadlock with another set, and would keep a lock from its waiters without using it.
 func (r *run) checkLaterLocks(c *call) {
-	givenBack := c.since + 4*c.timeout + r.settleTime() // after a round of attempts and a round of releases
-	if len(c.missing) < 2 || r.now() < givenBack || !r.hasHealthyQuorums(c.start) {
+	const rounds = 2 // one of attempts and one of releases
+	releasedBy := c.since + rounds*timeoutsPerRound*c.timeout + r.settleTime()
+	if len(c.missing) < 2 || r.now() < releasedBy || !r.hasHealthyQuorums(c.start) {
 		return
 	}
 	if c.OneEntry {
@@ -181,13 +182,13 @@ func (r *run) checkLaterLocks(c *call) {
 
 	for _, name := range c.missing[1:] {
 		for slot := range c.slots() {
-			backing := 0
+			mastersWithKey := 0
 			for master := range c.process.links {
 				if r.keyTTL(master, transport.SlotKey(name, slot), c.owner) > 0 {
-					backing++
+					mastersWithKey++
 				}
 			}
-			r.check(freeLockIsGranted, backing < c.process.quorum(), name,
+			r.check(freeLockIsGranted, mastersWithKey < c.process.quorum(), name,
 				"%v keeps %q while it waits for %q", c, name, c.missing[0])
 		}
 	}
@@ -198,7 +199,7 @@ func (r *run) checkLaterLocks(c *call) {
 func (r *run) checkRepairs(g *grant) {
 	const repairTime = 3 * time.Second // a reader repeats a repair every 2 s
 	c := g.call
-	since := r.now() - repairTime - 2*c.timeout
+	since := r.now() - repairTime - timeoutsPerRound*c.timeout
 	if !c.Shared || g.at > since {
 		return
 	}

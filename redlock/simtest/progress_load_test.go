@@ -5,7 +5,10 @@ import (
 	"time"
 )
 
-// The checker in this file verifies that a waiter sends almost nothing.
+// The checker in this file verifies that a waiter sends almost nothing while another client holds
+// the lock. It counts the requests on each link between a client and a master.
+//
+// r.check(guarantee, condition, ...) reports a violation of the guarantee if the condition is false.
 
 // A linkID identifies the link from a client to a master.
 type linkID struct{ client, master int }
@@ -57,7 +60,7 @@ func (r *run) checkLoad(l *lock, waiters []*call) {
 
 // allowedRate returns how many requests per second the client of a waiter may send for the lock.
 func (r *run) allowedRate(l *lock, c *call, waiters []*call) float64 {
-	const requestsPerPeriod = 4
+	const requestsPerPeriod = 4 // what the guarantee's "a few requests a second" means
 	period := time.Second
 	otherCallersRate := 0.0
 	for i, caller := range r.plan.Callers {

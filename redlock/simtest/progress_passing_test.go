@@ -13,14 +13,13 @@ import (
 // Each waiting client has a ticket in the masters' wait lists. In a handover, a release reserves
 // the lock for the next ticket, which keeps later callers out. A pass is a grant to a later caller
 // despite that order.
+//
+// r.check(guarantee, condition, ...) reports a violation of the guarantee if the condition is false.
 
 // checkOvertaking counts a new grant against each waiter that it overtakes, and checks that count.
 func (r *run) checkOvertaking(l *lock, g *grant) {
 	const turn = 30 * time.Millisecond // grants within this time count as one
 
-	r.checkTakeover(l, g.call)
-	l.watch.idleSince = r.now()
-	l.watch.waiterVanished = l.watch.waiterVanished && r.hasOrphanedTicket(l)
 	if r.missedHandover(l, g) {
 		return // without a handover, any client may get the lock first
 	}
@@ -49,36 +48,36 @@ func (r *run) overtakes(winner, waiter *call) bool {
 
 	queued := waiter.since + 2*r.settleTime() // a first attempt, and then a subscription and a poll
 	if !r.allHealthySince(waiter.since) {
-		queued += 2 * waiter.timeout // the first attempt may wait for a slow master
+		queued += timeoutsPerRound * waiter.timeout // the first attempt may wait for a slow master
 	}
 	return winner.start > queued
 }
 
 // allowedPasses returns how often a waiter may be overtaken, given the plan's callers of its lock.
 func (r *run) allowedPasses(l *lock, c *call) int {
-	all := 0 // the callers, each counted once per slot
-	own := 0 // the callers in the waiter's client
+	callers := 0      // the callers, each counted once per slot
+	localCallers := 0 // the callers in the waiter's client
 	exclusive := true
 	for _, caller := range r.plan.Callers {
 		if !slices.Contains(caller.Locks, l.name) {
 			continue
 		}
-		all += caller.slots()
+		callers += caller.slots()
 		if caller.Client == c.Client {
-			own++
+			localCallers++
 		}
 		if caller.Shared || caller.slots() > 1 {
 			exclusive = false
 		}
 	}
 
-	if exclusive && own == 1 {
+	if exclusive && localCallers == 1 {
 		// The waiter has its ticket at once, so only a caller that finds the lock free gets it first.
-		return all
+		return callers
 	}
 	// The waiter may be behind all of its client's callers. For each of those, allow two turns of
 	// every caller, and add a margin of two.
-	return 2*all*own + 2
+	return 2*callers*localCallers + 2
 }
 
 // missedHandover reports whether the lock of a new grant may have become free without a handover: a

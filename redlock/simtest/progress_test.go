@@ -13,12 +13,13 @@ import (
 // longer affect waiters either. A ticket is a waiter's entry in a master's wait list. A gap is a
 // pause in which a client leaves a lock to clients that have no tickets.
 
-// Measurement tolerances. The last three are numbers of round trips.
+// Measurement tolerances. All but the first are numbers of round trips.
 const (
 	localDelay     = 20 * time.Millisecond // the client's own short pauses, such as a gap for version 0.1
 	acquireTrips   = 12                    // a handshake, the script's text, and three rounds, each behind another batch
 	requestTrips   = 6                     // the same for one round
 	handshakeTrips = 4                     // a dial, two setup steps of go-redis, and the request
+	settleTrips    = 8                     // the requests that are still in flight when a call returns
 )
 
 // enterOtherLibrary records that a process asks for a lock with another library, until it calls leave.
@@ -47,7 +48,7 @@ func (r *run) noteOtherLibrary(c *call, name string) {
 // settleTime returns how long a call's requests may still be in flight after it has returned.
 func (r *run) settleTime() (d time.Duration) {
 	for _, p := range r.processes {
-		d = max(d, 8*p.longestTrip())
+		d = max(d, settleTrips*p.longestTrip())
 	}
 	return d + localDelay
 }
@@ -55,7 +56,7 @@ func (r *run) settleTime() (d time.Duration) {
 // otherLibraryPause returns how long a call may hold back to give other libraries a chance, which it may do once
 // per lock.
 func (r *run) otherLibraryPause(c *call) (d time.Duration) {
-	const gap = 300 * time.Millisecond
+	const gap = 300 * time.Millisecond // see "The order of waiters" in guarantees.md
 	expected := slices.ContainsFunc(r.plan.Clients, func(client clientPlan) bool { return client.OtherLibraries })
 
 	for _, name := range c.Locks {
@@ -78,7 +79,7 @@ func (r *run) usedDeadConnection(c *call) bool { return r.usedDeadConnectionSinc
 // time on.
 func (r *run) usedDeadConnectionSince(c *call, since time.Duration) bool {
 	for _, link := range c.process.links {
-		if link.Traffic().LastLostWrite.After(r.start.Add(since - 2*c.process.longestTimeout)) {
+		if link.Traffic().LastLostWrite.After(r.start.Add(since - timeoutsPerRound*c.process.longestTimeout)) {
 			return true
 		}
 	}
@@ -148,18 +149,29 @@ func (r *run) checkWaiters() {
 		}
 
 		getsNoAnswer := func(c *call) bool { return r.usedDeadConnectionSince(c, r.now()) }
-		switch {
-		case len(waiters) == 0, !r.hasHealthyQuorums(r.now()), slices.ContainsFunc(waiters, getsNoAnswer):
+		if len(waiters) == 0 || !r.hasHealthyQuorums(r.now()) || slices.ContainsFunc(waiters, getsNoAnswer) {
 			// No progress is guaranteed, so both measurements start over.
 			l.watch.idleSince = r.now()
 			l.watch.requests = nil
-		case r.blocked(l, waiters):
-			l.watch.idleSince = r.now()
-			r.checkLoad(l, waiters)
-		default:
-			l.watch.requests = nil
-			r.checkIdleTime(l, waiters)
+			continue
 		}
+		r.checkLoadOrIdleTime(l, waiters)
+	}
+}
+
+// checkLoadOrIdleTime takes a new sample of a lock's keys. It checks the waiters' load if the keys
+// block a waiter, and the lock's idle time otherwise.
+func (r *run) checkLoadOrIdleTime(l *lock, waiters []*call) {
+	values, stable := r.sampleKeys(l.name, l.watch.values)
+	l.watch.values = values
+
+	if blocker := r.firstBlocker(l, waiters, stable); blocker != "" {
+		l.watch.blocker = blocker
+		l.watch.idleSince = r.now()
+		r.checkLoad(l, waiters)
+	} else {
+		l.watch.requests = nil
+		r.checkIdleTime(l, waiters)
 	}
 }
 

@@ -13,6 +13,10 @@ import (
 
 // The checkers in this file cover what the documentation promises about individual calls, outside
 // its lists of guarantees. Each reports under the guarantee that is closest to its promise.
+//
+// A process is a running client, and a grant is one acquired lock. Times count from the run's start.
+// r.check(guarantee, condition, ...) reports a violation of the guarantee if the condition is false.
+// slack(d) allows for clock drift and rounding during a wait of d.
 
 // checkFailure checks a call that has just returned without its locks. A call that waits must
 // outlast all holders and outages, and its error must give the reason for giving up.
@@ -23,16 +27,16 @@ func (r *run) checkFailure(c *call, err error) {
 
 	canceled := errors.Is(err, context.Canceled) && c.canceled()
 	timedOut := errors.Is(err, context.DeadlineExceeded) && c.Deadline > 0
-	contextEnded := canceled || timedOut
+	contextDone := canceled || timedOut
 	waited := r.now() - c.start
 	setLostALock := c.Call == callAcquireAll && (errors.Is(err, redlock.ErrExpired) || errors.Is(err, redlock.ErrLost))
 	maxWaitPassed := c.MaxWait > 0 && (waited+slack(waited) >= c.MaxWait || r.hasClockJump(c))
 	closed := c.process.closed()
 
-	mayGiveUp := contextEnded || closed || maxWaitPassed || setLostALock
+	mayGiveUp := contextDone || closed || maxWaitPassed || setLostALock
 	r.check(freeLockIsGranted, mayGiveUp, c.names[0], "%v gives up after %v: %v", c, waited, err)
 	if !closed && !setLostALock {
-		r.checkReason(c, err, contextEnded)
+		r.checkReason(c, err, contextDone)
 	}
 }
 
@@ -49,8 +53,8 @@ func (r *run) checkReason(c *call, err error, contextDone bool) {
 		"%v gives %d reasons: %v", c, len(reasons), err)
 
 	if errors.Is(err, redlock.ErrHeld) && !c.process.OtherLibraries {
-		const longestLag = 5 * time.Second // see redlock.ErrHeld
-		lag := max(longestLag, c.process.maxBackoff()) + fewTimeouts*c.process.longestTimeout
+		const maxEvidenceAge = 5 * time.Second // how old the evidence may be; see redlock.ErrHeld
+		lag := max(maxEvidenceAge, c.process.maxBackoff()) + fewTimeouts*c.process.longestTimeout
 		hasEvidence := r.quorumReplied(c.process, max(r.now()-lag, 0)) || r.heldLocally(c, r.now()-lag)
 		r.check(freeLockIsGranted, hasEvidence, c.names[0], "%v reports an outage as: %v", c, err)
 	}
@@ -139,27 +143,45 @@ func (r *run) checkKeys() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
-	// Check each grant, and forget it once both its lease and its minimum hold are over.
-	r.activeGrants = slices.DeleteFunc(r.activeGrants, func(g *grant) bool {
+	var stillActive []*grant
+	for _, g := range r.activeGrants {
 		lease, hold := r.leaseLeft(g), r.holdLeft(g)
 		r.checkQuorumKeepsKey(oneHolder, g, lease)
 		if hold > lease {
 			r.checkQuorumKeepsKey(holdIsKept, g, hold)
 		}
-		return lease == 0 && hold == 0
-	})
+		if lease != 0 || hold != 0 {
+			stillActive = append(stillActive, g)
+		}
+	}
+	r.activeGrants = stillActive
 }
 
-// leaseLeft returns the rest of a lease, in true time.
+// checkLeaseLength checks that a new or extended lease is not too long. This needs no crash: if the
+// holder died now, its lock would stay taken for the whole lease.
+func (r *run) checkLeaseLength(g *grant, left time.Duration) {
+	c := g.call
+	clockJumps := r.hasClockJump(c) // a jump can make a punctual extension look late
+	allowed := max(c.ttl, g.at+c.MinHold-r.now())
+	if c.extendLimit() == 0 && (g.extendsLate || clockJumps) {
+		allowed = max(c.ttl, c.MinHold) // the hold becomes the TTL of a holder that extends late
+	}
+	r.check(deadHolderFreesLock, left <= allowed+slack(allowed), g.Name(),
+		"%v is valid for %v; allowed: %v", g, left, allowed)
+}
+
+// leaseLeft returns the rest of a lease, converted from the client's drifting clock to true time.
 func (r *run) leaseLeft(g *grant) time.Duration {
-	return time.Duration(float64(withCoverage(g.Remaining)()) / (1 + g.call.process.Clock.Drift))
+	markCovered(g.Remaining)
+	clockRate := 1 + g.call.process.Clock.Drift
+	return time.Duration(float64(g.Remaining()) / clockRate)
 }
 
 // holdLeft returns for how long the minimum hold of a grant must still keep other clients out, apart
 // from the drift. A revocation ends a hold, and so does CancelMinHold.
 func (r *run) holdLeft(g *grant) time.Duration {
-	shownAt, passedToRevoke := r.lock(g.Name()).revocations[g.call.owner]
-	revoked := passedToRevoke && g.began <= shownAt
+	statusAt, passedToRevoke := r.lock(g.Name()).revocations[g.call.owner]
+	revoked := passedToRevoke && g.began <= statusAt // Revoke affects only what Status has reported
 	if revoked || !g.keepHold {
 		return 0
 	}
@@ -167,7 +189,7 @@ func (r *run) holdLeft(g *grant) time.Duration {
 	return max(g.began+hold-slack(hold)-r.now(), 0)
 }
 
-// checkCounters checks that a quorum has counted a new token, because otherwise the other masters
+// checkCounters checks that a quorum has stored a new token, because otherwise the other masters
 // could grant a smaller one. A faulty master may have lost a counter that it acknowledged, so plans
 // with such a master rely on checkTokens alone.
 func (r *run) checkCounters(g *grant) {

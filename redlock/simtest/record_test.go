@@ -17,8 +17,8 @@ import (
 )
 
 // This file records the calls and grants of a running plan, and passes each event to the checkers.
-// Times are measured from the start of the run. withCoverage(f) returns f, and notes for the coverage check
-// that a plan has used that part of the API.
+// Times are measured from the start of the run. markCovered notes for the coverage check that a plan
+// has used a part of the API.
 
 // A lock is what the checkers know about one lock name.
 type lock struct {
@@ -102,7 +102,10 @@ type grant struct {
 
 func (g *grant) String() string { return fmt.Sprintf("%v with token %d", g.call, g.Token()) }
 
-func (g *grant) key() string { return transport.SlotKey(g.Name(), withCoverage(g.Slot)()) }
+func (g *grant) key() string {
+	markCovered(g.Slot)
+	return transport.SlotKey(g.Name(), g.Slot())
+}
 
 // lock returns the record of a lock name, creating it if necessary.
 func (r *run) lock(name string) *lock {
@@ -215,8 +218,9 @@ func isBadInput(err error) bool {
 
 // addGrant records and checks a lock that a call has returned.
 func (r *run) addGrant(c *call, l *redlock.Lock) *grant {
+	markCovered(l.Name, l.Token, l.Until, l.Bind, l.Context)
 	r.sequence++
-	name := withCoverage(l.Name)()
+	name := l.Name()
 	g := &grant{
 		Lock:       l,
 		call:       c,
@@ -229,13 +233,15 @@ func (r *run) addGrant(c *call, l *redlock.Lock) *grant {
 	}
 	g.mustSurvive = r.extendsInTime(g)
 	r.note(name, "%v: has %q, token %d, slot %d, until %v",
-		c, name, withCoverage(l.Token)(), l.Slot(), withCoverage(l.Until)().Sub(r.start))
+		c, name, l.Token(), l.Slot(), l.Until().Sub(r.start))
 	c.grants[name] = g
 	r.noteLease(g)
 
 	record := r.lock(name)
 	r.checkGrant(record, g)
 	r.checkCounters(g)
+	r.checkTakeover(record, c)
+	r.endIdleTime(record)
 	r.checkOvertaking(record, g)
 	r.checkQueueOrder(record, g)
 
@@ -244,7 +250,7 @@ func (r *run) addGrant(c *call, l *redlock.Lock) *grant {
 	}
 	record.grants = append(record.grants, g)
 
-	work, _ := withCoverage(l.Bind)(withCoverage(l.Context)()) // canceled when the lock ends
+	work, _ := l.Bind(l.Context()) // canceled when the lock ends
 	context.AfterFunc(work, func() { r.noteEnd(g) })
 	return g
 }
@@ -276,7 +282,8 @@ func (r *run) noteExtendCall(grants []*grant) {
 func (r *run) noteEnd(g *grant) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	err := withCoverage(g.Err)()
+	markCovered(g.Err)
+	err := g.Err()
 	if err == nil { // the context of Do is also canceled with the caller's
 		return
 	}
@@ -309,7 +316,8 @@ func (r *run) stopWork(grants []*grant) {
 func (r *run) options(c *call) []redlock.Option {
 	trace := r.checkingTrace(c)
 	options := c.callerPlan.options(c.process.clientPlan)
-	return append(options, withCoverage(redlock.WithOwner)(c.owner), withCoverage(redlock.WithTrace)(trace))
+	markCovered(redlock.WithOwner, redlock.WithTrace)
+	return append(options, redlock.WithOwner(c.owner), redlock.WithTrace(trace))
 }
 
 // checkingTrace returns a trace that updates a call's record, and checks its extensions and losses.
@@ -338,8 +346,9 @@ func (r *run) checkingTrace(c *call) *redlock.Trace {
 			defer r.mu.Unlock()
 			r.checkLostCallback(c, name)
 		}
-		logging := withCoverage(redlock.LogTrace)(slog.New(slog.DiscardHandler))
-		trace = withCoverage(redlock.JoinTraces)(trace, &redlock.Trace{Lost: lost}, logging)
+		markCovered(redlock.LogTrace, redlock.JoinTraces)
+		logging := redlock.LogTrace(slog.New(slog.DiscardHandler))
+		trace = redlock.JoinTraces(trace, &redlock.Trace{Lost: lost}, logging)
 	}
 	return trace
 }
@@ -393,7 +402,10 @@ func holdersIn(text string) (values []string) {
 	return []string{text}
 }
 
-func ownerOf(value string) string { return withCoverage(redlock.OwnerOf)(transport.Unsuffixed(value)) }
+func ownerOf(value string) string {
+	markCovered(redlock.OwnerOf)
+	return redlock.OwnerOf(transport.Unsuffixed(value))
+}
 
 // keyTTL returns how much longer a master keeps an owner's key or reader entry, or 0 if it has none.
 func (r *run) keyTTL(master int, key, owner string) time.Duration {

@@ -200,7 +200,10 @@ func (r *run) initializeStrictMode() {
 	defer operator.Close()
 
 	//lint:ignore SA1019 it must keep working
-	require.NoError(r, withCoverage(operator.Initialize)(r.ctx, redlock.Initialization{LongestTTL: time.Second, First: true}))
+	require.NoError(r, withCoverage(operator.Initialize)(r.ctx, redlock.Initialization{
+		LongestTTL: time.Second,
+		First:      true,
+	}))
 }
 
 // newProcess creates the client that c describes.

@@ -12,23 +12,26 @@ import (
 
 // The checkers in this file cover the safety guarantees, and make no exceptions. They skip a case
 // only where redlock/doc.go says that the guarantee does not apply.
+//
+// A grant is one acquired lock, and a faulty master is one that loses its data.
+// r.check(guarantee, condition, ...) reports a violation of the guarantee if the condition is false.
 
 // A tolerance records which guarantees still apply under the faults of a plan.
 type tolerance struct {
 	exclusion bool // enough masters keep their keys
 	tokens    bool // enough masters keep their counters
 	faulty    int  // the number of masters that lose data
-	oneList   bool // all clients have the same masters and quorum
+	sameSetup bool // all clients have the same masters and quorum
 }
 
 // toleranceOf compares the masters that lose data in a plan with the overlap of its quorums.
 func toleranceOf(p *plan) tolerance {
 	shared := len(p.Masters) // the fewest masters that two quorums share
-	oneList := true
+	sameSetup := true
 	for _, a := range p.Clients {
 		for _, b := range p.Clients {
 			shared = min(shared, change.Overlap(a.setup(), b.setup()))
-			oneList = oneList && slices.Equal(a.setup().Masters, b.setup().Masters) && a.quorum() == b.quorum()
+			sameSetup = sameSetup && slices.Equal(a.setup().Masters, b.setup().Masters) && a.quorum() == b.quorum()
 		}
 	}
 
@@ -51,7 +54,7 @@ func toleranceOf(p *plan) tolerance {
 		exclusion: len(loseKeys) < shared,
 		tokens:    len(loseCounters) < shared,
 		faulty:    len(loseCounters),
-		oneList:   oneList,
+		sameSetup: sameSetup,
 	}
 }
 
@@ -149,21 +152,21 @@ func (r *run) checkQuorumKeepsKey(guarantee *checker, g *grant, left time.Durati
 		return
 	}
 
-	backing := 0
+	mastersWithKey := 0
 	for master := range g.call.process.links {
 		if r.keyTTL(master, g.key(), g.call.owner) >= left {
-			backing++
+			mastersWithKey++
 		}
 	}
-	r.check(guarantee, backing >= g.call.process.quorum(), g.Name(),
-		"%v lasts for another %v, and only %d masters keep its key that long", g, left, backing)
+	r.check(guarantee, mastersWithKey >= g.call.process.quorum(), g.Name(),
+		"%v lasts for another %v, and only %d masters keep its key that long", g, left, mastersWithKey)
 }
 
 // checkRevocation checks a call of Revoke for the holders that Status read at readAt. Beyond the
 // guarantees, it checks that their locks are invalid once Revoke returns nil. Revoke can know that
 // only if it uses the holders' masters, and those have kept their keys.
 func (r *run) checkRevocation(l *lock, holders []redlock.Holder, readAt time.Duration, err error) {
-	seesHolders := r.tolerance.exclusion && r.tolerance.oneList
+	seesHolders := r.tolerance.exclusion && r.tolerance.sameSetup
 	if err != nil || !seesHolders {
 		r.check(badInput, !isBadInput(err), l.name, "Revoke refuses the holders of Status: %v", err)
 		return
