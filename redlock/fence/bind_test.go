@@ -55,8 +55,9 @@ func assertGuardsFind(t *testing.T, ctx context.Context, l *redlock.Lock, shared
 
 	// A token table uses the row of the lock's slot.
 	row := transport.SlotKey(l.Name(), l.Slot())
-	tokens := assertGuardedRows(t, ctx, row)
-	assert.Equal(t, l.Token(), tokens[row], "token sent to the token table")
+	tx := mustGuard(t, ctx)
+	assert.Equal(t, []string{row}, tx.rows, "rows that the guard locked")
+	assert.Equal(t, l.Token(), tx.tokens[row], "token sent to the token table")
 
 	// An HTTP request has a header that says whether the lock is shared.
 	req := newRequest().WithContext(ctx)

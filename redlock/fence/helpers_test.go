@@ -24,6 +24,14 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
+// The tokens of three successive holders of a lock. Only their order matters. Tests that spell a token in
+// a header or a file name, or that list a whole history, write these numbers out.
+const (
+	earlierToken = 32
+	ourToken     = 33
+	laterToken   = 34
+)
+
 func TestMain(m *testing.M) { os.Exit(runTests(m)) }
 
 // runTests runs the tests, and skips the SQL examples if PostgreSQL is not installed.

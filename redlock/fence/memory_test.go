@@ -14,23 +14,23 @@ import (
 )
 
 func TestDoRecordsTheTokenEvenIfTheOperationFails(t *testing.T) {
-	// requireRecorded checks that g has recorded token 34 and is still usable: it refuses a smaller token
-	// and an invalid one, and accepts 34 again.
+	// requireRecorded checks that g has recorded laterToken and is still usable: it refuses a smaller token
+	// and an invalid one, and accepts laterToken again.
 	requireRecorded := func(t *testing.T, g *fence.Guard) {
 		t.Helper()
 		notRun := func() error {
 			assert.Fail(t, "a refused operation ran")
 			return nil
 		}
-		requireStale(t, g.Do(33, notRun), fence.StaleError{Token: 33, Seen: 34})
+		requireStale(t, g.Do(ourToken, notRun), fence.StaleError{Token: ourToken, Seen: laterToken})
 		require.ErrorIs(t, g.Do(0, notRun), redlock.ErrInvalid)
-		require.NoError(t, g.Do(34, noop))
+		require.NoError(t, g.Do(laterToken, noop))
 	}
 
 	t.Run("success", func(t *testing.T) {
 		var g fence.Guard
 
-		err := g.Do(34, noop)
+		err := g.Do(laterToken, noop)
 
 		assert.NoError(t, err)
 		requireRecorded(t, &g)
@@ -39,7 +39,7 @@ func TestDoRecordsTheTokenEvenIfTheOperationFails(t *testing.T) {
 	t.Run("error", func(t *testing.T) {
 		var g fence.Guard
 
-		err := g.Do(34, func() error { return errFailure })
+		err := g.Do(laterToken, func() error { return errFailure })
 
 		assert.Same(t, errFailure, err)
 		requireRecorded(t, &g)
@@ -49,7 +49,7 @@ func TestDoRecordsTheTokenEvenIfTheOperationFails(t *testing.T) {
 		var g fence.Guard
 
 		assert.PanicsWithValue(t, errFailure, func() {
-			g.Do(34, func() error { panic(errFailure) })
+			g.Do(laterToken, func() error { panic(errFailure) })
 		})
 
 		requireRecorded(t, &g)
@@ -71,7 +71,7 @@ func TestDoRunsOneOperationAtATime(t *testing.T) {
 	for range 8 {
 		all.Go(func() {
 			for range 50 {
-				assert.NoError(t, g.Do(33, operation))
+				assert.NoError(t, g.Do(ourToken, operation))
 			}
 		})
 	}
@@ -81,13 +81,13 @@ func TestDoRunsOneOperationAtATime(t *testing.T) {
 func TestGuardsSeparateResources(t *testing.T) {
 	var g fence.Guards
 
-	err := g.Do("a", 34, func() error {
-		return g.Do("b", 33, noop) // while the operation on "a" is running
+	err := g.Do("a", laterToken, func() error {
+		return g.Do("b", ourToken, noop) // while the operation on "a" is running
 	})
 
 	require.NoError(t, err)
-	requireStale(t, g.Do("a", 33, noop), fence.StaleError{Token: 33, Seen: 34})
-	assert.NoError(t, g.Do("b", 33, noop))
+	requireStale(t, g.Do("a", ourToken, noop), fence.StaleError{Token: ourToken, Seen: laterToken})
+	assert.NoError(t, g.Do("b", ourToken, noop))
 }
 
 func TestGuardsReturnTheOperationsErrorAndKeepItsToken(t *testing.T) {
@@ -101,10 +101,10 @@ func TestGuardsReturnTheOperationsErrorAndKeepItsToken(t *testing.T) {
 				var g fence.Guards
 				fail := func() error { return failure }
 
-				err := call(&g, "a", 34, fail)
+				err := call(&g, "a", laterToken, fail)
 
 				assertSameError(t, failure, err)
-				requireStale(t, call(&g, "a", 33, fail), fence.StaleError{Token: 33, Seen: 34})
+				requireStale(t, call(&g, "a", ourToken, fail), fence.StaleError{Token: ourToken, Seen: laterToken})
 				require.ErrorIs(t, call(&g, "a", 0, fail), redlock.ErrInvalid)
 			}
 		})
@@ -113,9 +113,9 @@ func TestGuardsReturnTheOperationsErrorAndKeepItsToken(t *testing.T) {
 
 func TestValueReturnsNothingToAStaleReader(t *testing.T) {
 	var v fence.Value[string]
-	require.NoError(t, v.Write(34, "new"))
+	require.NoError(t, v.Write(laterToken, "new"))
 
-	got, err := v.Read(33)
+	got, err := v.Read(ourToken)
 
 	assert.ErrorIs(t, err, fence.ErrStale)
 	assert.Empty(t, got)

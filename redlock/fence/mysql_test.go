@@ -10,8 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
-// In these tests, the holder of the token 33 uses the row with the key "k". A stored token of 32 is
-// therefore from an earlier holder, and one of 34 from a later holder. runScript checks that the guard
+// In these tests, the holder of ourToken uses the row with the key "k". runScript checks that the guard
 // sends exactly the listed statements.
 var mysqlStock = fence.MySQL{Table: "stock", Key: "id", Mark: "token", Columns: []string{"n"}}
 
@@ -24,22 +23,24 @@ func mysqlPlainRead(token redlock.Token) step {
 	}
 }
 
-// raiseMySQLToken is the UPDATE that raises the row's token to 33.
+// raiseMySQLToken is the UPDATE that raises the row's token to ourToken.
 var raiseMySQLToken = step{
 	statement: "UPDATE stock SET token = ? WHERE id = ? AND token < ?",
-	args:      values{int64(33), "k", int64(33)},
+	args:      values{int64(ourToken), "k", int64(ourToken)},
 }
 
-// requireRefusedBy34 checks that the guard sends these statements, and then reports that 33 is below 34.
-func requireRefusedBy34(t *testing.T, guard func(*sql.Tx) error, steps ...step) {
+// requireRefused checks that the guard sends these statements, and then refuses ourToken because of laterToken.
+func requireRefused(t *testing.T, guard func(*sql.Tx) error, steps ...step) {
 	t.Helper()
 	err := runScript(t, guard, steps...)
-	requireStale(t, err, fence.StaleError{Token: 33, Seen: 34})
+	requireStale(t, err, fence.StaleError{Token: ourToken, Seen: laterToken})
 }
 
 func TestMySQLReadsOnlyARowThatHasItsToken(t *testing.T) {
-	get := func(tx *sql.Tx) error { return mysqlStock.Get(t.Context(), tx, "k", 33, new(string)) }
-	getForUpdate := func(tx *sql.Tx) error { return mysqlStock.GetForUpdate(t.Context(), tx, "k", 33, new(string)) }
+	get := func(tx *sql.Tx) error { return mysqlStock.Get(t.Context(), tx, "k", ourToken, new(string)) }
+	getForUpdate := func(tx *sql.Tx) error {
+		return mysqlStock.GetForUpdate(t.Context(), tx, "k", ourToken, new(string))
+	}
 	lockingRead := func(token redlock.Token) step {
 		return step{
 			statement: "SELECT (SELECT count(*) FROM stock WHERE id = ? FOR UPDATE), token, n" +
@@ -50,57 +51,67 @@ func TestMySQLReadsOnlyARowThatHasItsToken(t *testing.T) {
 	}
 
 	t.Run("Get locks the row only to raise its token", func(t *testing.T) {
-		assert.NoError(t, runScript(t, get, mysqlPlainRead(33)))
-		assert.NoError(t, runScript(t, get, mysqlPlainRead(32), lockingRead(32), raiseMySQLToken, lockingRead(33)))
+		err := runScript(t, get, mysqlPlainRead(ourToken))
+		assert.NoError(t, err)
+
+		err = runScript(t, get,
+			mysqlPlainRead(earlierToken), lockingRead(earlierToken), raiseMySQLToken, lockingRead(ourToken))
+		assert.NoError(t, err)
 	})
 
 	t.Run("Get refuses a stale token", func(t *testing.T) {
-		requireRefusedBy34(t, get, mysqlPlainRead(34))
-		requireRefusedBy34(t, get, mysqlPlainRead(32), lockingRead(34))
+		requireRefused(t, get, mysqlPlainRead(laterToken))
+		requireRefused(t, get, mysqlPlainRead(earlierToken), lockingRead(laterToken))
 	})
 
 	t.Run("Get returns the error of each statement", func(t *testing.T) {
-		requireFailureAtEachStep(t, get, mysqlPlainRead(32), lockingRead(33))
+		requireFailureAtEachStep(t, get, mysqlPlainRead(earlierToken), lockingRead(ourToken))
 	})
 
 	t.Run("GetForUpdate always locks the row", func(t *testing.T) {
-		assert.NoError(t, runScript(t, getForUpdate, lockingRead(33)))
+		err := runScript(t, getForUpdate, lockingRead(ourToken))
+
+		assert.NoError(t, err)
 	})
 
 	t.Run("GetForUpdate refuses a stale token", func(t *testing.T) {
-		requireRefusedBy34(t, getForUpdate, lockingRead(34))
-		requireRefusedBy34(t, getForUpdate, lockingRead(32), raiseMySQLToken, lockingRead(34))
+		requireRefused(t, getForUpdate, lockingRead(laterToken))
+		requireRefused(t, getForUpdate, lockingRead(earlierToken), raiseMySQLToken, lockingRead(laterToken))
 	})
 
 	t.Run("GetForUpdate returns the error of each statement", func(t *testing.T) {
-		requireFailureAtEachStep(t, getForUpdate, lockingRead(33))
-		requireFailureAtEachStep(t, getForUpdate, lockingRead(32), raiseMySQLToken, lockingRead(33))
+		requireFailureAtEachStep(t, getForUpdate, lockingRead(ourToken))
+		requireFailureAtEachStep(t, getForUpdate, lockingRead(earlierToken), raiseMySQLToken, lockingRead(ourToken))
 	})
 
 	t.Run("the column cannot hold the token", func(t *testing.T) {
 		// The row still has a smaller token after the guard has raised it.
-		err := runScript(t, getForUpdate, lockingRead(32), raiseMySQLToken, lockingRead(32))
+		err := runScript(t, getForUpdate, lockingRead(earlierToken), raiseMySQLToken, lockingRead(earlierToken))
 
 		assert.ErrorContains(t, err, "must be a BIGINT")
 	})
 
 	t.Run("two rows have the key", func(t *testing.T) {
-		twoRows := lockingRead(33)
-		twoRows.rows = []values{{int64(2), int64(33), "7"}} // count, token, n
+		twoRows := lockingRead(ourToken)
+		twoRows.rows = []values{{int64(2), int64(ourToken), "7"}} // count, token, n
 
-		assert.ErrorContains(t, runScript(t, getForUpdate, twoRows), "must be unique")
+		err := runScript(t, getForUpdate, twoRows)
+
+		assert.ErrorContains(t, err, "must be unique")
 	})
 
 	t.Run("the stored token is NULL", func(t *testing.T) {
-		null := lockingRead(33)
+		null := lockingRead(ourToken)
 		null.rows = []values{{int64(1), nil, "7"}} // count, token, n
 
-		assert.ErrorContains(t, runScript(t, getForUpdate, null), "is NULL")
+		err := runScript(t, getForUpdate, null)
+
+		assert.ErrorContains(t, err, "is NULL")
 	})
 }
 
 func TestMySQLWritesOnlyARowThatHasItsToken(t *testing.T) {
-	set := func(tx *sql.Tx) error { return mysqlStock.Set(t.Context(), tx, "k", 33, "8") }
+	set := func(tx *sql.Tx) error { return mysqlStock.Set(t.Context(), tx, "k", ourToken, "8") }
 	lockingRead := func(token redlock.Token) step {
 		return step{
 			statement: "SELECT (SELECT count(*) FROM stock WHERE id = ? FOR UPDATE), token" +
@@ -109,35 +120,42 @@ func TestMySQLWritesOnlyARowThatHasItsToken(t *testing.T) {
 			rows: []values{{int64(1), token}},
 		}
 	}
-	updateNoRow := step{statement: "UPDATE stock SET n = ? WHERE id = ? AND token = ?", args: values{"8", "k", int64(33)}}
+	updateNoRow := step{
+		statement: "UPDATE stock SET n = ? WHERE id = ? AND token = ?",
+		args:      values{"8", "k", int64(ourToken)},
+	}
 	updateOneRow := updateNoRow
 	updateOneRow.rows = []values{{}} // one row affected
 
 	t.Run("raises the token before it writes", func(t *testing.T) {
-		assert.NoError(t, runScript(t, set, lockingRead(32), raiseMySQLToken, lockingRead(33), updateOneRow))
+		err := runScript(t, set, lockingRead(earlierToken), raiseMySQLToken, lockingRead(ourToken), updateOneRow)
+
+		assert.NoError(t, err)
 	})
 
 	t.Run("the column cannot hold the token", func(t *testing.T) {
 		// The row still has a smaller token after the guard has raised it.
-		err := runScript(t, set, lockingRead(32), raiseMySQLToken, lockingRead(32))
+		err := runScript(t, set, lockingRead(earlierToken), raiseMySQLToken, lockingRead(earlierToken))
 
 		assert.ErrorContains(t, err, "must be a BIGINT")
 	})
 
 	// MySQL also reports no affected row if the row already had these values, which is a success.
 	t.Run("checks the token again if no row changed", func(t *testing.T) {
-		assert.NoError(t, runScript(t, set, lockingRead(33), updateNoRow, lockingRead(33)))
+		err := runScript(t, set, lockingRead(ourToken), updateNoRow, lockingRead(ourToken))
+
+		assert.NoError(t, err)
 	})
 
 	t.Run("refuses a stale token at each read", func(t *testing.T) {
-		requireRefusedBy34(t, set, lockingRead(34))
-		requireRefusedBy34(t, set, lockingRead(32), raiseMySQLToken, lockingRead(34))
-		requireRefusedBy34(t, set, lockingRead(33), updateNoRow, lockingRead(34))
+		requireRefused(t, set, lockingRead(laterToken))
+		requireRefused(t, set, lockingRead(earlierToken), raiseMySQLToken, lockingRead(laterToken))
+		requireRefused(t, set, lockingRead(ourToken), updateNoRow, lockingRead(laterToken))
 	})
 
 	t.Run("returns the error of each statement", func(t *testing.T) {
-		requireFailureAtEachStep(t, set, lockingRead(33))
-		requireFailureAtEachStep(t, set, lockingRead(32), raiseMySQLToken, lockingRead(33))
-		requireFailureAtEachStep(t, set, lockingRead(33), updateNoRow, lockingRead(33))
+		requireFailureAtEachStep(t, set, lockingRead(ourToken))
+		requireFailureAtEachStep(t, set, lockingRead(earlierToken), raiseMySQLToken, lockingRead(ourToken))
+		requireFailureAtEachStep(t, set, lockingRead(ourToken), updateNoRow, lockingRead(ourToken))
 	})
 }

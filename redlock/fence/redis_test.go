@@ -71,8 +71,8 @@ func TestRedisRefusesAClientThatMovesKeys(t *testing.T) {
 	for _, client := range []redis.Scripter{ring, multi, wrappedRing} {
 		v := fence.NewRedis(client, "guarded")
 
-		setErr := v.Set(testenv.Bounded(t), 33, "7")
-		_, _, getErr := v.Get(testenv.Bounded(t), 33)
+		setErr := v.Set(testenv.Bounded(t), ourToken, "7")
+		_, _, getErr := v.Get(testenv.Bounded(t), ourToken)
 
 		assert.ErrorIs(t, setErr, redlock.ErrInvalid, "%T", client)
 		assert.ErrorIs(t, getErr, redlock.ErrInvalid, "%T", client)
@@ -84,18 +84,18 @@ func TestRedisAcceptsARingOfOneShard(t *testing.T) {
 	defer ring.Close()
 	v := fence.NewRedis(ring, "guarded")
 
-	require.NoError(t, v.Set(testenv.Bounded(t), 33, "7"))
-	require.ErrorIs(t, v.Set(testenv.Bounded(t), 32, "6"), fence.ErrStale)
+	require.NoError(t, v.Set(testenv.Bounded(t), ourToken, "7"))
+	require.ErrorIs(t, v.Set(testenv.Bounded(t), earlierToken, "6"), fence.ErrStale)
 }
 
 func TestRedisAcceptsARepeatedOperation(t *testing.T) {
 	client := connectWithRepetition(t, startRedis(t), func() {})
 	v := fence.NewRedis(client, "guarded")
 
-	require.NoError(t, v.Set(testenv.Bounded(t), 33, "7"))
+	require.NoError(t, v.Set(testenv.Bounded(t), ourToken, "7"))
 
-	assertValue(t, v, 33, "7")
-	requireStale(t, v.Set(testenv.Bounded(t), 32, "8"), fence.StaleError{Token: 32, Seen: 33})
+	assertValue(t, v, ourToken, "7")
+	requireStale(t, v.Set(testenv.Bounded(t), earlierToken, "8"), fence.StaleError{Token: earlierToken, Seen: ourToken})
 }
 
 func TestSetSucceedsWhenItsReplyIsLost(t *testing.T) {
@@ -103,12 +103,12 @@ func TestSetSucceedsWhenItsReplyIsLost(t *testing.T) {
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, p.Close()) })
 	v := fence.NewRedis(connect(t, p.Addr()), "guarded")
-	require.NoError(t, v.Set(testenv.Bounded(t), 33, "7"))
+	require.NoError(t, v.Set(testenv.Bounded(t), ourToken, "7"))
 
 	p.LoseReply() // go-redis then sends the command again
-	require.NoError(t, v.Set(testenv.Bounded(t), 33, "8"))
+	require.NoError(t, v.Set(testenv.Bounded(t), ourToken, "8"))
 
-	assertValue(t, v, 33, "8")
+	assertValue(t, v, ourToken, "8")
 }
 
 // The first try of Set stores "7", and a later holder appends to it before the retry. The retry must be
@@ -116,25 +116,25 @@ func TestSetSucceedsWhenItsReplyIsLost(t *testing.T) {
 func TestSetFailsIfALaterHolderWritesBeforeItsRetry(t *testing.T) {
 	addr := startRedis(t)
 	later := fence.NewRedis(connect(t, addr), "guarded")
-	require.NoError(t, later.Set(testenv.Bounded(t), 32, "6"))
+	require.NoError(t, later.Set(testenv.Bounded(t), earlierToken, "6"))
 	appendAsLaterHolder := func() {
-		found, _, err := later.Get(testenv.Bounded(t), 34)
+		found, _, err := later.Get(testenv.Bounded(t), laterToken)
 		require.NoError(t, err)
-		require.NoError(t, later.Set(testenv.Bounded(t), 34, found+" and 8"))
+		require.NoError(t, later.Set(testenv.Bounded(t), laterToken, found+" and 8"))
 	}
 	client := connectWithRepetition(t, addr, appendAsLaterHolder)
 
-	err := fence.NewRedis(client, "guarded").Set(testenv.Bounded(t), 33, "7")
+	err := fence.NewRedis(client, "guarded").Set(testenv.Bounded(t), ourToken, "7")
 
-	requireStale(t, err, fence.StaleError{Token: 33, Seen: 34})
-	assertValue(t, later, 34, "7 and 8")
+	requireStale(t, err, fence.StaleError{Token: ourToken, Seen: laterToken})
+	assertValue(t, later, laterToken, "7 and 8")
 }
 
 func TestRedisKeepsValueAndTokenInOneKey(t *testing.T) {
 	client := connect(t, startRedis(t))
 	v := fence.NewRedis(client, "guarded")
 
-	require.NoError(t, v.Set(testenv.Bounded(t), 33, "7"))
+	require.NoError(t, v.Set(testenv.Bounded(t), ourToken, "7"))
 	keys, err := client.Keys(testenv.Bounded(t), "*").Result()
 	require.NoError(t, err)
 	assert.Equal(t, []string{"guarded"}, keys)
@@ -164,11 +164,11 @@ func TestRedisRefusesAKeyWithOtherData(t *testing.T) {
 	client := connect(t, startRedis(t))
 	v := fence.NewRedis(client, "guarded")
 	assertRefused := func(t *testing.T) {
-		_, _, getErr := v.Get(testenv.Bounded(t), 33)
+		_, _, getErr := v.Get(testenv.Bounded(t), ourToken)
 		assert.Error(t, getErr)
 		assert.NotErrorIs(t, getErr, fence.ErrStale)
 
-		setErr := v.Set(testenv.Bounded(t), 33, "7")
+		setErr := v.Set(testenv.Bounded(t), ourToken, "7")
 		assert.Error(t, setErr)
 		assert.NotErrorIs(t, setErr, fence.ErrStale)
 	}
@@ -198,11 +198,11 @@ func TestRedisRefusesAKeyWithOtherData(t *testing.T) {
 func TestRedisLoadsAMissingScriptAgain(t *testing.T) {
 	client := connect(t, startRedis(t))
 	v := fence.NewRedis(client, "guarded")
-	require.NoError(t, v.Set(testenv.Bounded(t), 33, "7"))
+	require.NoError(t, v.Set(testenv.Bounded(t), ourToken, "7"))
 
 	require.NoError(t, client.ScriptFlush(testenv.Bounded(t)).Err())
 
-	assertValue(t, v, 33, "7")
+	assertValue(t, v, ourToken, "7")
 }
 
 // WATCH detects any write to the key, even one that stores the same value: the transaction that follows
@@ -210,10 +210,10 @@ func TestRedisLoadsAMissingScriptAgain(t *testing.T) {
 func TestRedisGetWritesNothingIfTheTokenIsAlreadyStored(t *testing.T) {
 	client := connect(t, startRedis(t))
 	value := fence.NewRedis(client, "catalog")
-	require.NoError(t, value.Set(testenv.Bounded(t), 33, "old"))
+	require.NoError(t, value.Set(testenv.Bounded(t), ourToken, "old"))
 
 	err := client.Watch(testenv.Bounded(t), func(tx *redis.Tx) error {
-		_, _, err := value.Get(testenv.Bounded(t), 33)
+		_, _, err := value.Get(testenv.Bounded(t), ourToken)
 		require.NoError(t, err)
 		_, err = tx.TxPipelined(testenv.Bounded(t), func(p redis.Pipeliner) error {
 			return p.Ping(testenv.Bounded(t)).Err()
@@ -238,8 +238,8 @@ func (r fixedReply) EvalSha(ctx context.Context, _ string, _ []string, _ ...any)
 // getAndSet calls Get and Set on a guard that uses this client.
 func (r fixedReply) getAndSet(ctx context.Context) (getErr, setErr error) {
 	v := fence.NewRedis(r, "guarded")
-	_, _, getErr = v.Get(ctx, 33)
-	return getErr, v.Set(ctx, 33, "7")
+	_, _, getErr = v.Get(ctx, ourToken)
+	return getErr, v.Set(ctx, ourToken, "7")
 }
 
 func TestRedisReturnsClientErrors(t *testing.T) {

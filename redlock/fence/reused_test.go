@@ -18,18 +18,20 @@ import (
 func TestGuardsKeepTheTokenOfAReusedName(t *testing.T) {
 	var guards fence.Guards
 
-	testenv.Reused("item", func(name string) { require.NoError(t, guards.Do(name, 34, noop)) })
-	testenv.Reused("item", func(name string) { require.NoError(t, guards.Read(name, 35, noop)) })
+	testenv.Reused("item", func(name string) { require.NoError(t, guards.Do(name, laterToken, noop)) })
+	testenv.Reused("item", func(name string) { require.NoError(t, guards.Read(name, laterToken+1, noop)) })
 
-	requireStale(t, guards.Do("item", 33, noop), fence.StaleError{Token: 33, Seen: 35})
+	requireStale(t, guards.Do("item", ourToken, noop), fence.StaleError{Token: ourToken, Seen: laterToken + 1})
 }
 
 func TestConstructorsCopyTheirNames(t *testing.T) {
 	t.Run("WithLock", func(t *testing.T) {
 		var ctx context.Context
-		testenv.Reused("item", func(name string) { ctx = fence.WithLock(t.Context(), name, firstSlot, 33) })
+		testenv.Reused("item", func(name string) { ctx = fence.WithLock(t.Context(), name, firstSlot, ourToken) })
 
-		assertGuardedRows(t, ctx, "item")
+		tx := mustGuard(t, ctx)
+
+		assert.Equal(t, []string{"item"}, tx.rows)
 	})
 
 	t.Run("Table", func(t *testing.T) {
@@ -48,7 +50,7 @@ func TestConstructorsCopyTheirNames(t *testing.T) {
 		t.Chdir(t.TempDir()) // an overwritten path must not create files in the source tree
 		testenv.Reused(path, func(path string) { file = fence.NewFile(path) })
 
-		require.NoError(t, file.Write(33, nil))
+		require.NoError(t, file.Write(ourToken, nil))
 
 		assert.FileExists(t, path)
 	})
@@ -58,7 +60,7 @@ func TestConstructorsCopyTheirNames(t *testing.T) {
 		client := connect(t, startRedis(t))
 		testenv.Reused("item", func(key string) { value = fence.NewRedis(client, key) })
 
-		require.NoError(t, value.Set(testenv.Bounded(t), 33, "sold"))
+		require.NoError(t, value.Set(testenv.Bounded(t), ourToken, "sold"))
 
 		require.NoError(t, client.HGet(testenv.Bounded(t), "item", "value").Err(), "the original key must have the value")
 	})
@@ -71,7 +73,7 @@ func TestValueCopiesAStringOrASlice(t *testing.T) {
 		testenv.Reused("open", func(state string) { text = fence.NewValue(state) })
 		assert.Equal(t, "open", mustRead(t, text))
 
-		testenv.Reused("paid", func(state string) { require.NoError(t, text.Write(33, state)) })
+		testenv.Reused("paid", func(state string) { require.NoError(t, text.Write(ourToken, state)) })
 		assert.Equal(t, "paid", mustRead(t, text))
 	})
 
@@ -88,17 +90,17 @@ func TestValueCopiesAStringOrASlice(t *testing.T) {
 		assert.Nil(t, mustRead(t, contents), "a nil slice must stay nil")
 
 		body := []byte("paid")
-		require.NoError(t, contents.Write(33, body))
+		require.NoError(t, contents.Write(ourToken, body))
 		clear(body)
 
 		assert.Equal(t, "paid", string(mustRead(t, contents)))
 	})
 }
 
-// mustRead reads v with token 33.
+// mustRead reads v with ourToken.
 func mustRead[T any](t *testing.T, v *fence.Value[T]) T {
 	t.Helper()
-	got, err := v.Read(33)
+	got, err := v.Read(ourToken)
 	require.NoError(t, err)
 	return got
 }

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"slices"
+	"strconv"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -18,8 +19,7 @@ import (
 // These tests need no database. A step is a statement with its reply, and runScript checks that a guard sends
 // exactly the listed steps.
 //
-// The holder of the token 33 uses the row with the key "k".
-// A stored token of 32 is therefore from an earlier holder, and one of 34 from a later holder.
+// The holder of ourToken uses the row with the key "k".
 var sqlStock = fence.SQL{Table: "stock", Key: "id", Mark: "token", Columns: []string{"n"}}
 
 // A stockUpdate is a method of sqlStock that sends an UPDATE.
@@ -39,17 +39,23 @@ func (u stockUpdate) run(t *testing.T, steps ...step) error {
 func eachStockUpdate(t *testing.T, test func(*testing.T, stockUpdate)) {
 	methods := map[string]stockUpdate{
 		"Set": {
-			call:   func(tx *sql.Tx) error { return sqlStock.Set(t.Context(), tx, "k", 33, "8") },
-			update: step{statement: sqlStock.WriteStatement(), args: values{"k", int64(33), "8"}, rows: []values{{}}},
+			call: func(tx *sql.Tx) error { return sqlStock.Set(t.Context(), tx, "k", ourToken, "8") },
+			update: step{
+				statement: sqlStock.WriteStatement(),
+				args:      values{"k", int64(ourToken), "8"},
+				rows:      []values{{}},
+			},
 		},
 		"GetForUpdate": {
-			call:   func(tx *sql.Tx) error { return sqlStock.GetForUpdate(t.Context(), tx, "k", 33, new(string)) },
-			update: lockStock(33),
+			call: func(tx *sql.Tx) error {
+				return sqlStock.GetForUpdate(t.Context(), tx, "k", ourToken, new(string))
+			},
+			update: lockStock(ourToken),
 		},
 		"Get": {
-			call:   func(tx *sql.Tx) error { return sqlStock.Get(t.Context(), tx, "k", 33, new(string)) },
+			call:   func(tx *sql.Tx) error { return sqlStock.Get(t.Context(), tx, "k", ourToken, new(string)) },
 			before: []step{readOnlyIs("off")},
-			update: lockStock(33),
+			update: lockStock(ourToken),
 		},
 	}
 	for name, u := range methods {
@@ -59,18 +65,29 @@ func eachStockUpdate(t *testing.T, test func(*testing.T, stockUpdate)) {
 
 func TestSQLSendsNothingMoreIfItsUpdateSucceedsOrFails(t *testing.T) {
 	eachStockUpdate(t, func(t *testing.T, u stockUpdate) {
-		assert.NoError(t, u.run(t, u.update))
-		assert.ErrorIs(t, u.run(t, failingWith(u.update, errBroken)), errBroken)
+		err := u.run(t, u.update)
+		assert.NoError(t, err)
+
+		err = u.run(t, failingWith(u.update, errBroken))
+		assert.ErrorIs(t, err, errBroken)
 	})
 }
 
 // An UPDATE that matches no row does not say why, so the guard reads the row to choose its error.
 func TestSQLReportsALaterTokenIfItsUpdateFindsNoRow(t *testing.T) {
+	// A driver may return the token as any of these types.
+	tests := map[string]any{
+		"integer": int64(laterToken),
+		"float":   float64(laterToken),
+		"text":    strconv.Itoa(laterToken),
+	}
 	eachStockUpdate(t, func(t *testing.T, u stockUpdate) {
-		for _, later := range []any{int64(34), 34.0, "34"} { // each type that a driver may return
-			err := u.run(t, findingNoRow(u.update), selectStock("token", later))
+		for name, stored := range tests {
+			t.Run(name, func(t *testing.T) {
+				err := u.run(t, findingNoRow(u.update), selectStock("token", stored))
 
-			requireStale(t, err, fence.StaleError{Token: 33, Seen: 34})
+				requireStale(t, err, fence.StaleError{Token: ourToken, Seen: laterToken})
+			})
 		}
 	})
 }
@@ -79,41 +96,74 @@ func TestSQLReportsAnUnreadableTokenIfItsUpdateFindsNoRow(t *testing.T) {
 	eachStockUpdate(t, func(t *testing.T, u stockUpdate) {
 		missed, readToken := findingNoRow(u.update), selectStock("token", nil)
 
-		assert.ErrorIs(t, u.run(t, missed, findingNoRow(readToken)), sql.ErrNoRows)
-		assert.ErrorIs(t, u.run(t, missed, failingWith(readToken, errBroken)), errBroken)
-		assert.ErrorContains(t, u.run(t, missed, selectStock("token", "text")), "must be a BIGINT")
+		t.Run("the row does not exist", func(t *testing.T) {
+			err := u.run(t, missed, findingNoRow(readToken))
+
+			assert.ErrorIs(t, err, sql.ErrNoRows)
+		})
+		t.Run("the read fails", func(t *testing.T) {
+			err := u.run(t, missed, failingWith(readToken, errBroken))
+
+			assert.ErrorIs(t, err, errBroken)
+		})
+		t.Run("the token is not a number", func(t *testing.T) {
+			err := u.run(t, missed, selectStock("token", "text"))
+
+			assert.ErrorContains(t, err, "must be a BIGINT")
+		})
 	})
 }
 
 // Either the row was inserted after the UPDATE, or the column has the wrong type.
 func TestSQLFailsIfItsUpdateMissesARowThatShouldMatch(t *testing.T) {
+	storedTokens := map[string]int64{"earlier token": earlierToken, "same token": ourToken}
 	eachStockUpdate(t, func(t *testing.T, u stockUpdate) {
-		for _, token := range []int64{32, 33} {
+		for name, token := range storedTokens {
 			missed, found := findingNoRow(u.update), selectStock("token", token)
 
-			assert.ErrorIs(t, u.run(t, missed, found, stockColumnFits(true)), sql.ErrNoRows)
-			assert.ErrorIs(t, u.run(t, missed, found, failingWith(stockColumnFits(true), errBroken)), errBroken)
-			assert.ErrorContains(t, u.run(t, missed, found, stockColumnFits(false)), "must be a BIGINT")
+			t.Run(name+"/the row was inserted after the UPDATE", func(t *testing.T) {
+				err := u.run(t, missed, found, stockColumnFits(true))
+
+				assert.ErrorIs(t, err, sql.ErrNoRows)
+			})
+			t.Run(name+"/the column check fails", func(t *testing.T) {
+				err := u.run(t, missed, found, failingWith(stockColumnFits(true), errBroken))
+
+				assert.ErrorIs(t, err, errBroken)
+			})
+			t.Run(name+"/the column has the wrong type", func(t *testing.T) {
+				err := u.run(t, missed, found, stockColumnFits(false))
+
+				assert.ErrorContains(t, err, "must be a BIGINT")
+			})
 		}
 	})
 }
 
 func TestGetSkipsTheUpdateOnlyForAReaderWhoseTokenTheRowHas(t *testing.T) {
-	get := func(tx *sql.Tx) error { return sqlStock.Get(t.Context(), tx, "k", 33, new(string)) }
+	get := func(tx *sql.Tx) error { return sqlStock.Get(t.Context(), tx, "k", ourToken, new(string)) }
 	readOnly := readOnlyIs("on")
 	rowHas := func(token redlock.Token) step { return selectStock("token, n", token) }
 
 	t.Run("same token", func(t *testing.T) {
-		assert.NoError(t, runScript(t, get, readOnly, rowHas(33)))
+		err := runScript(t, get, readOnly, rowHas(ourToken))
+
+		assert.NoError(t, err)
 	})
 	t.Run("earlier token", func(t *testing.T) {
-		assert.NoError(t, runScript(t, get, readOnly, rowHas(32), lockStock(33)))
+		err := runScript(t, get, readOnly, rowHas(earlierToken), lockStock(ourToken))
+
+		assert.NoError(t, err)
 	})
 	t.Run("later token", func(t *testing.T) {
-		requireStale(t, runScript(t, get, readOnly, rowHas(34)), fence.StaleError{Token: 33, Seen: 34})
+		err := runScript(t, get, readOnly, rowHas(laterToken))
+
+		requireStale(t, err, fence.StaleError{Token: ourToken, Seen: laterToken})
 	})
 	t.Run("the read-only check fails", func(t *testing.T) {
-		assert.ErrorIs(t, runScript(t, get, failingWith(readOnly, queryCanceled)), queryCanceled)
+		err := runScript(t, get, failingWith(readOnly, queryCanceled))
+
+		assert.ErrorIs(t, err, queryCanceled)
 	})
 }
 
@@ -129,7 +179,7 @@ func TestGetRecognizesAReaderByItsContextOnSQLite(t *testing.T) {
 	err := runScript(t, getAs(reader, reader.Token()), readOnlyUnknown, selectStock("token, n", reader.Token()))
 	require.NoError(t, err, "a reader with its own token needs only a SELECT")
 
-	err = runScript(t, getAs(reader, 33), readOnlyUnknown, lockStock(33))
+	err = runScript(t, getAs(reader, ourToken), readOnlyUnknown, lockStock(ourToken))
 	require.NoError(t, err, "a reader with another token must lock the row")
 
 	err = runScript(t, getAs(writer, writer.Token()), readOnlyUnknown, lockStock(writer.Token()))
@@ -139,33 +189,34 @@ func TestGetRecognizesAReaderByItsContextOnSQLite(t *testing.T) {
 // At a strict isolation level, only one of the readers that race to store a token succeeds. The others
 // get a serialization failure, and must read the row again to learn which token it has now.
 func TestGetChecksTheTokenAgainAfterAConflict(t *testing.T) {
-	get := func(tx *sql.Tx) error { return sqlStock.Get(t.Context(), tx, "k", 33, new(string)) }
-	conflict := failingWith(lockStock(33), serializationFailure)
+	get := func(tx *sql.Tx) error { return sqlStock.Get(t.Context(), tx, "k", ourToken, new(string)) }
+	conflict := failingWith(lockStock(ourToken), serializationFailure)
 	afterConflict := func(more ...step) error {
 		return runScript(t, get, append([]step{readOnlyIs("off"), conflict}, more...)...)
 	}
 
-	err := afterConflict(selectStock("token, n", int64(33)))
+	err := afterConflict(selectStock("token, n", int64(ourToken)))
 	assert.NoError(t, err, "another reader has stored the same token")
 
-	err = afterConflict(selectStock("token, n", int64(34)))
-	requireStale(t, err, fence.StaleError{Token: 33, Seen: 34})
+	err = afterConflict(selectStock("token, n", int64(laterToken)))
+	requireStale(t, err, fence.StaleError{Token: ourToken, Seen: laterToken})
 
 	err = afterConflict(failingWith(selectStock("token, n", nil), transactionAborted))
 	assert.ErrorIs(t, err, serializationFailure, "the conflict has aborted the transaction")
 
-	retry := []step{selectStock("token, n", int64(32)), conflict}
+	retry := []step{selectStock("token, n", int64(earlierToken)), conflict}
 	err = afterConflict(slices.Repeat(retry, 9)...)
 	assert.ErrorIs(t, err, serializationFailure, "Get gives up after nine retries")
 }
 
 func TestRowGuardsSendNothingThatCouldLowerTheToken(t *testing.T) {
 	// The token column is also a data column, so Set could overwrite it.
-	badTable := fence.SQL{Table: "stock", Key: "id", Mark: "token", Columns: []string{"TOKEN"}}
+	badSQL := fence.SQL{Table: "stock", Key: "id", Mark: "token", Columns: []string{"TOKEN"}}
+	badMySQL := fence.MySQL(badSQL)
 
 	tests := map[string]func(*sql.Tx) error{
-		"SQL, token column":   func(tx *sql.Tx) error { return badTable.Set(t.Context(), tx, "k", 33, 1) },
-		"MySQL, token column": func(tx *sql.Tx) error { return fence.MySQL(badTable).Set(t.Context(), tx, "k", 33, 1) },
+		"SQL, token column":   func(tx *sql.Tx) error { return badSQL.Set(t.Context(), tx, "k", ourToken, 1) },
+		"MySQL, token column": func(tx *sql.Tx) error { return badMySQL.Set(t.Context(), tx, "k", ourToken, 1) },
 		"SQL, zero token":     func(tx *sql.Tx) error { return sqlStock.Set(t.Context(), tx, "k", 0, "8") },
 		"MySQL, zero token":   func(tx *sql.Tx) error { return mysqlStock.Set(t.Context(), tx, "k", 0, "8") },
 	}
@@ -205,31 +256,52 @@ func (r *pgxReply) Query(context.Context, string, ...any) (*pgxReply, error) {
 }
 
 func TestGuardPgxReturnsEachRefusalAndEachError(t *testing.T) {
-	// guard calls GuardPgx with token 33 on a database that returns the stored token, and checks that the
+	// guard calls GuardPgx with ourToken on a database that returns the stored token, and checks that the
 	// rows are closed afterward.
-	guard := func(stored redlock.Token, reply pgxReply) error {
+	guard := func(t *testing.T, stored redlock.Token, reply pgxReply) error {
 		reply.values = []any{"a", stored}
-		err := fence.GuardPgx(fence.WithLock(t.Context(), "a", firstSlot, 33), lockTokens, &reply)
+		err := fence.GuardPgx(fence.WithLock(t.Context(), "a", firstSlot, ourToken), lockTokens, &reply)
 		assert.False(t, reply.open, "the guard must close its rows")
 		return err
 	}
 
-	require.NoError(t, guard(33, pgxReply{}))
-	requireStale(t, guard(34, pgxReply{}), fence.StaleError{Token: 33, Seen: 34})
-	// The statement raises the token, so a smaller one means that the table cannot hold it.
-	requireWrongTable(t, lockTokens, guard(32, pgxReply{}))
+	t.Run("same token", func(t *testing.T) {
+		err := guard(t, ourToken, pgxReply{})
 
-	require.ErrorIs(t, guard(33, pgxReply{queryErr: errBroken}), errBroken)
-	require.ErrorIs(t, guard(33, pgxReply{scanErr: errBroken}), errBroken)
-	require.ErrorIs(t, guard(33, pgxReply{lateErr: errBroken}), errBroken)
+		require.NoError(t, err)
+	})
+	t.Run("later token", func(t *testing.T) {
+		err := guard(t, laterToken, pgxReply{})
+
+		requireStale(t, err, fence.StaleError{Token: ourToken, Seen: laterToken})
+	})
+	t.Run("earlier token", func(t *testing.T) {
+		err := guard(t, earlierToken, pgxReply{})
+
+		// The statement raises the token, so a smaller one means that the table cannot hold it.
+		requireWrongTable(t, lockTokens, err)
+	})
+
+	failures := map[string]pgxReply{
+		"Query fails":           {queryErr: errBroken},
+		"Scan fails":            {scanErr: errBroken},
+		"Err reports a failure": {lateErr: errBroken},
+	}
+	for name, reply := range failures {
+		t.Run(name, func(t *testing.T) {
+			err := guard(t, ourToken, reply)
+
+			require.ErrorIs(t, err, errBroken)
+		})
+	}
 }
 
 func TestGetReturnsNoColumnToAStaleReader(t *testing.T) {
 	t.Run("SQL", func(t *testing.T) {
 		var column string
-		get := func(tx *sql.Tx) error { return sqlStock.Get(t.Context(), tx, "k", 33, &column) }
+		get := func(tx *sql.Tx) error { return sqlStock.Get(t.Context(), tx, "k", ourToken, &column) }
 
-		err := runScript(t, get, readOnlyIs("on"), selectStock("token, n", int64(34)))
+		err := runScript(t, get, readOnlyIs("on"), selectStock("token, n", int64(laterToken)))
 
 		assertUnwrappedStale(t, err)
 		assert.Empty(t, column)
@@ -237,9 +309,9 @@ func TestGetReturnsNoColumnToAStaleReader(t *testing.T) {
 
 	t.Run("MySQL", func(t *testing.T) {
 		var column string
-		get := func(tx *sql.Tx) error { return mysqlStock.Get(t.Context(), tx, "k", 33, &column) }
+		get := func(tx *sql.Tx) error { return mysqlStock.Get(t.Context(), tx, "k", ourToken, &column) }
 
-		err := runScript(t, get, mysqlPlainRead(34))
+		err := runScript(t, get, mysqlPlainRead(laterToken))
 
 		assertUnwrappedStale(t, err)
 		assert.Empty(t, column)
@@ -254,7 +326,7 @@ func assertUnwrappedStale(t *testing.T, err error) {
 }
 
 func TestGuardsSendNoStatementAfterCancel(t *testing.T) {
-	ctx, cancel := context.WithCancel(fence.WithLock(t.Context(), "a", firstSlot, 33))
+	ctx, cancel := context.WithCancel(fence.WithLock(t.Context(), "a", firstSlot, ourToken))
 	cancel()
 
 	err := runScript(t, func(tx *sql.Tx) error { return lockTokens.Guard(ctx, tx) })
@@ -270,7 +342,7 @@ func TestGuardsSendNoStatementAfterCancel(t *testing.T) {
 	}
 	for name, operation := range tests {
 		t.Run(name, func(t *testing.T) {
-			err := runScript(t, func(tx *sql.Tx) error { return operation(ctx, tx, "k", 33, new(string)) })
+			err := runScript(t, func(tx *sql.Tx) error { return operation(ctx, tx, "k", ourToken, new(string)) })
 
 			assert.ErrorIs(t, err, context.Canceled)
 		})
@@ -287,12 +359,15 @@ func (u uncountedDB) ExecContext(context.Context, string, ...any) (sql.Result, e
 func (uncountedDB) RowsAffected() (int64, error)                                      { return 0, errBroken }
 
 func TestSetReturnsEachDriverError(t *testing.T) {
-	set := func(tx *sql.Tx) error { return sqlStock.Set(t.Context(), tx, "k", 33, "8") }
-	missedUpdate := step{statement: sqlStock.WriteStatement(), args: values{"k", int64(33), "8"}}
-	requireFailureAtEachStep(t, set, missedUpdate, selectStock("token", int64(33)))
+	set := func(tx *sql.Tx) error { return sqlStock.Set(t.Context(), tx, "k", ourToken, "8") }
+	missedUpdate := step{statement: sqlStock.WriteStatement(), args: values{"k", int64(ourToken), "8"}}
+	requireFailureAtEachStep(t, set, missedUpdate, selectStock("token", int64(ourToken)))
 
-	setUncounted := func(tx *sql.Tx) error { return sqlStock.Set(t.Context(), uncountedDB{Queryer: tx}, "k", 33, "8") }
-	assert.ErrorIs(t, runScript(t, setUncounted), errBroken)
+	setUncounted := func(tx *sql.Tx) error {
+		return sqlStock.Set(t.Context(), uncountedDB{Queryer: tx}, "k", ourToken, "8")
+	}
+	err := runScript(t, setUncounted)
+	assert.ErrorIs(t, err, errBroken)
 }
 
 // A stateError is a PostgreSQL error with this SQLSTATE.
@@ -349,7 +424,7 @@ func stockColumnFits(fits bool) step {
 	return step{
 		statement: "SELECT CAST(COALESCE('16777217', token) AS BIGINT) = 16777217" +
 			" AND (token <= $1) = (CAST(token AS BIGINT) <= CAST($1 AS BIGINT)) FROM stock WHERE id = $2",
-		args: values{int64(33), "k"},
+		args: values{int64(ourToken), "k"},
 		rows: []values{{fits}},
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
-// invoiceID is the key of the row that openInvoices inserts. The holders have the tokens 32, 33 and 34.
+// invoiceID is the key of the row that openInvoices inserts.
 const invoiceID = 1
 
 var invoices = fence.SQL{Table: "invoice", Key: "id", Mark: "token", Columns: []string{"state", "total"}}
@@ -47,8 +47,8 @@ func TestSQLRefusesIncompleteSettings(t *testing.T) {
 	}
 	for name, s := range tests {
 		t.Run(name, func(t *testing.T) {
-			assert.ErrorIs(t, s.Get(testenv.Bounded(t), nowhere, invoiceID, 33, &text), redlock.ErrInvalid)
-			assert.ErrorIs(t, s.Set(testenv.Bounded(t), nowhere, invoiceID, 33, text), redlock.ErrInvalid)
+			assert.ErrorIs(t, s.Get(testenv.Bounded(t), nowhere, invoiceID, ourToken, &text), redlock.ErrInvalid)
+			assert.ErrorIs(t, s.Set(testenv.Bounded(t), nowhere, invoiceID, ourToken, text), redlock.ErrInvalid)
 		})
 	}
 }
@@ -83,22 +83,22 @@ func getInvoice(t testing.TB, db fence.Queryer, token redlock.Token) (row invoic
 func TestSQLGuardsAllColumnsOfARow(t *testing.T) {
 	db := openInvoices(t)
 
-	require.NoError(t, invoices.Set(testenv.Bounded(t), db, invoiceID, 33, "sent", 20))
+	require.NoError(t, invoices.Set(testenv.Bounded(t), db, invoiceID, ourToken, "sent", 20))
 
-	got, err := getInvoice(t, db, 33)
+	got, err := getInvoice(t, db, ourToken)
 	require.NoError(t, err)
 	assert.Equal(t, invoice{state: "sent", total: 20}, got)
 
-	err = invoices.Set(testenv.Bounded(t), db, invoiceID, 32, "open", 10)
-	requireStale(t, err, fence.StaleError{Token: 32, Seen: 33})
+	err = invoices.Set(testenv.Bounded(t), db, invoiceID, earlierToken, "open", 10)
+	requireStale(t, err, fence.StaleError{Token: earlierToken, Seen: ourToken})
 }
 
 func TestSQLReportsAMissingRow(t *testing.T) {
 	db := openInvoices(t)
 	mustExec(t, db, `DELETE FROM invoice`)
 
-	_, getErr := getInvoice(t, db, 33)
-	setErr := invoices.Set(testenv.Bounded(t), db, invoiceID, 33, "sent", 20)
+	_, getErr := getInvoice(t, db, ourToken)
+	setErr := invoices.Set(testenv.Bounded(t), db, invoiceID, ourToken, "sent", 20)
 
 	assert.ErrorIs(t, getErr, sql.ErrNoRows)
 	assert.NotErrorIs(t, getErr, fence.ErrStale)
@@ -124,7 +124,7 @@ func TestSetReportsARowThatWasInsertedTooLate(t *testing.T) {
 	mustExec(t, db, `DELETE FROM invoice`)
 	insert := func() { mustExec(t, db, `INSERT INTO invoice VALUES (1, 'open', 10)`) }
 
-	err := invoices.Set(testenv.Bounded(t), hookedDB{Queryer: db, afterExec: insert}, invoiceID, 33, "sent", 20)
+	err := invoices.Set(testenv.Bounded(t), hookedDB{Queryer: db, afterExec: insert}, invoiceID, ourToken, "sent", 20)
 
 	assert.ErrorIs(t, err, sql.ErrNoRows)
 }
@@ -133,8 +133,8 @@ func TestSQLRefusesEveryTokenIfTheMarkIsNull(t *testing.T) {
 	db := openInvoices(t)
 	mustExec(t, db, `UPDATE invoice SET token = NULL`)
 
-	_, getErr := getInvoice(t, db, 33)
-	setErr := invoices.Set(testenv.Bounded(t), db, invoiceID, 33, "sent", 20)
+	_, getErr := getInvoice(t, db, ourToken)
+	setErr := invoices.Set(testenv.Bounded(t), db, invoiceID, ourToken, "sent", 20)
 
 	assert.Error(t, getErr)
 	assert.Error(t, setErr)
@@ -151,12 +151,12 @@ func mustBegin(t testing.TB, db *sql.DB, level sql.IsolationLevel) *sql.Tx {
 
 func TestRefusalKeepsTheTransactionUsable(t *testing.T) {
 	db := openInvoices(t)
-	require.NoError(t, invoices.Set(testenv.Bounded(t), db, invoiceID, 34, "open", 10))
+	require.NoError(t, invoices.Set(testenv.Bounded(t), db, invoiceID, laterToken, "open", 10))
 	tx := mustBegin(t, db, sql.LevelDefault)
 	mustExec(t, tx, `INSERT INTO invoice VALUES (2, 'open', 10)`)
 
-	err := invoices.Set(testenv.Bounded(t), tx, invoiceID, 33, "sent", 20)
-	requireStale(t, err, fence.StaleError{Token: 33, Seen: 34})
+	err := invoices.Set(testenv.Bounded(t), tx, invoiceID, ourToken, "sent", 20)
+	requireStale(t, err, fence.StaleError{Token: ourToken, Seen: laterToken})
 	require.NoError(t, tx.Commit())
 
 	var n int
@@ -167,13 +167,13 @@ func TestRefusalKeepsTheTransactionUsable(t *testing.T) {
 func TestRollbackRemovesTheToken(t *testing.T) {
 	db := openInvoices(t)
 	tx := mustBegin(t, db, sql.LevelDefault)
-	_, err := getInvoice(t, tx, 34)
+	_, err := getInvoice(t, tx, laterToken)
 	require.NoError(t, err)
 
 	require.NoError(t, tx.Rollback())
 
-	err = invoices.Set(testenv.Bounded(t), db, invoiceID, 33, "sent", 20)
-	assert.NoError(t, err, "token 33 must be accepted after 34 was rolled back")
+	err = invoices.Set(testenv.Bounded(t), db, invoiceID, ourToken, "sent", 20)
+	assert.NoError(t, err, "our token must be accepted after the later one was rolled back")
 }
 
 // The statement starts before the later holder has committed its token, and waits for the row. It
@@ -181,26 +181,26 @@ func TestRollbackRemovesTheToken(t *testing.T) {
 func TestSetFailsAfterWaitingForALaterHolder(t *testing.T) {
 	db := openInvoices(t)
 	tx := mustBegin(t, db, sql.LevelReadCommitted)
-	_, err := getInvoice(t, tx, 34)
+	_, err := getInvoice(t, tx, laterToken)
 	require.NoError(t, err)
 
 	refused := make(chan error)
 	ctx := testenv.Bounded(t)
-	go func() { refused <- invoices.Set(ctx, db, invoiceID, 33, "sent", 20) }()
+	go func() { refused <- invoices.Set(ctx, db, invoiceID, ourToken, "sent", 20) }()
 	testenv.Eventually(t, "the statement waits for the row", func() (waits bool) {
 		require.NoError(t, db.QueryRowContext(ctx, `SELECT count(*) > 0 FROM pg_locks WHERE NOT granted`).Scan(&waits))
 		return waits
 	})
-	require.NoError(t, invoices.Set(testenv.Bounded(t), tx, invoiceID, 34, "paid", 30))
+	require.NoError(t, invoices.Set(testenv.Bounded(t), tx, invoiceID, laterToken, "paid", 30))
 	require.NoError(t, tx.Commit())
 
-	requireStale(t, <-refused, fence.StaleError{Token: 33, Seen: 34})
-	got, err := getInvoice(t, db, 34)
+	requireStale(t, <-refused, fence.StaleError{Token: ourToken, Seen: laterToken})
+	got, err := getInvoice(t, db, laterToken)
 	require.NoError(t, err)
 	assert.Equal(t, invoice{state: "paid", total: 30}, got)
 }
 
-// Token 33 still looks valid in the transaction's snapshot, so it is PostgreSQL that must refuse the
+// Our token still looks valid in the transaction's snapshot, so it is PostgreSQL that must refuse the
 // write.
 func TestSetFailsOnAnOldSnapshot(t *testing.T) {
 	db := openInvoices(t)
@@ -209,10 +209,10 @@ func TestSetFailsOnAnOldSnapshot(t *testing.T) {
 			mustExec(t, db, `UPDATE invoice SET token = 0`)
 			tx := mustBegin(t, db, level)
 			mustExec(t, tx, `SELECT token FROM invoice`) // its snapshot has the token 0
-			_, err := getInvoice(t, db, 34)
+			_, err := getInvoice(t, db, laterToken)
 			require.NoError(t, err)
 
-			err = invoices.Set(testenv.Bounded(t), tx, invoiceID, 33, "sent", 20)
+			err = invoices.Set(testenv.Bounded(t), tx, invoiceID, ourToken, "sent", 20)
 
 			var pqErr *pq.Error
 			require.ErrorAs(t, err, &pqErr)
@@ -225,17 +225,17 @@ func TestSetFailsOnAnOldSnapshot(t *testing.T) {
 // internal/suites/sql has more tests of readers, for each database.
 func TestGetOnlyReadsIfTheRowHasTheToken(t *testing.T) {
 	db := openInvoices(t)
-	_, err := getInvoice(t, db, 34)
+	_, err := getInvoice(t, db, laterToken)
 	require.NoError(t, err)
 	tx := mustBegin(t, db, sql.LevelRepeatableRead)
 	mustExec(t, tx, `SET TRANSACTION READ ONLY`)
 
-	got, err := getInvoice(t, tx, 34)
+	got, err := getInvoice(t, tx, laterToken)
 	require.NoError(t, err)
 	assert.Equal(t, invoice{state: "open", total: 10}, got)
 
-	got, err = getInvoice(t, tx, 33)
-	requireStale(t, err, fence.StaleError{Token: 33, Seen: 34})
+	got, err = getInvoice(t, tx, ourToken)
+	requireStale(t, err, fence.StaleError{Token: ourToken, Seen: laterToken})
 	assert.Zero(t, got, "a refused Get must read nothing")
 }
 
@@ -244,5 +244,5 @@ func TestSetFailsIfItsContextIsCanceled(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 
-	require.ErrorIs(t, invoices.Set(ctx, db, invoiceID, 33, "sent", 20), context.Canceled)
+	require.ErrorIs(t, invoices.Set(ctx, db, invoiceID, ourToken, "sent", 20), context.Canceled)
 }

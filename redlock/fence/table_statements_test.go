@@ -254,37 +254,42 @@ func TestGuardSuggestsCreatingTheTableOnlyIfItIsMissing(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			err := requireGuardPassesOn(t, tt.table, tt.missing)
+			err := guardOnFailingDB(t, tt.table, tt.missing)
+			requireDatabaseError(t, err, tt.missing)
 			assert.ErrorContains(t, err, tt.table.CreateStatement())
 
 			for _, other := range assortedErrors {
-				err := requireGuardPassesOn(t, tt.table, other)
+				err := guardOnFailingDB(t, tt.table, other)
+				requireDatabaseError(t, err, other)
 				assert.NotContains(t, err.Error(), tt.table.CreateStatement())
 			}
 		})
 	}
 }
 
-// requireGuardPassesOn returns the guard's error on a database that fails every statement. It checks that
-// the error matches that failure, and blames neither the token nor the arguments.
-func requireGuardPassesOn(t *testing.T, table fence.Table, failure error) error {
+// guardOnFailingDB returns the guard's error on a database that fails every statement.
+func guardOnFailingDB(t *testing.T, table fence.Table, failure error) error {
 	t.Helper()
-	err := inFakeTx(t, guardAB(table), func(string, values) ([]values, error) { return nil, failure })
+	return inFakeTx(t, guardAB(table), func(string, values) ([]values, error) { return nil, failure })
+}
+
+// requireDatabaseError checks that err matches failure, and blames neither the token nor the arguments.
+func requireDatabaseError(t *testing.T, err, failure error) {
+	t.Helper()
 	require.ErrorIs(t, err, failure)
 	assert.NotErrorIs(t, err, fence.ErrStale)
 	assert.NotErrorIs(t, err, redlock.ErrInvalid)
-	return err
 }
 
 func TestGuardReportsTheRefusedLockAndWhetherItWasReleased(t *testing.T) {
-	laterToken := func(_ string, args values) ([]values, error) {
+	replyWithLaterToken := func(_ string, args values) ([]values, error) {
 		name, token := args[0], args[1].(int64)
 		return []values{{name, token + 1}}, nil
 	}
 	// refusal returns the first clause of the guard's error.
 	refusal := func(ctx context.Context) string {
 		t.Helper()
-		err := inFakeTx(t, func(tx *sql.Tx) error { return lockTokens.Guard(ctx, tx) }, laterToken)
+		err := inFakeTx(t, func(tx *sql.Tx) error { return lockTokens.Guard(ctx, tx) }, replyWithLaterToken)
 		require.ErrorIs(t, err, fence.ErrStale)
 		clause, _, _ := strings.Cut(err.Error(), ";")
 		return clause

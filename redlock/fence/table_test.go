@@ -35,16 +35,18 @@ func TestTableGuardsAllEnclosingLocksInSortedOrder(t *testing.T) {
 	again := mustAcquire(t, inner.Context(), locks.Client, "a", redlock.WithReentrant())
 	ctx := context.WithoutCancel(again.Context())
 
-	tokens := assertGuardedRows(t, ctx, "a", "b", "m", "z")
+	tx := mustGuard(t, ctx)
+	assert.Equal(t, []string{"a", "b", "m", "z"}, tx.rows)
 	for _, l := range []*redlock.Lock{outer, inner, all.Lock("a"), all.Lock("z")} {
-		assert.Equal(t, l.Token(), tokens[l.Name()], "token of row %s", l.Name())
+		assert.Equal(t, l.Token(), tx.tokens[l.Name()], "token of row %s", l.Name())
 	}
 
 	named := mustGuard(t, ctx, "z", "b", "z")
 	assert.Equal(t, []string{"b", "z"}, named.rows, "named locks are sorted too, and guarded only once")
 
 	// An outer context does not carry the inner locks.
-	assertGuardedRows(t, outer.Context(), "m")
+	tx = mustGuard(t, outer.Context())
+	assert.Equal(t, []string{"m"}, tx.rows)
 }
 
 func TestTableUsesTheNewTokenForAReacquiredLock(t *testing.T) {
@@ -53,9 +55,10 @@ func TestTableUsesTheNewTokenForAReacquiredLock(t *testing.T) {
 	locks.Expire("a")
 	current := mustAcquire(t, context.WithoutCancel(lost.Context()), locks.Client, "a")
 
-	tokens := assertGuardedRows(t, current.Context(), "a")
+	tx := mustGuard(t, current.Context())
 
-	assert.Equal(t, current.Token(), tokens["a"])
+	assert.Equal(t, []string{"a"}, tx.rows)
+	assert.Equal(t, current.Token(), tx.tokens["a"])
 }
 
 // exportRows has the row name for each of the two slots of the lock "export".
@@ -107,7 +110,9 @@ func TestTableRowNamesAreStable(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			l := mustAcquire(t, t.Context(), redlocktest.New(t).Client, tt.lock)
 
-			assertGuardedRows(t, l.Context(), tt.wantRow)
+			tx := mustGuard(t, l.Context())
+
+			assert.Equal(t, []string{tt.wantRow}, tx.rows)
 		})
 	}
 }
@@ -122,38 +127,93 @@ func TestTableRefusesInvalidArgumentsBeforeSendingAStatement(t *testing.T) {
 
 	tests := []struct {
 		name       string
-		err        error
+		guard      func() error
 		want       string
 		wantNoLock bool // the error also matches ErrNoLock
 	}{
-		{name: "no lock", err: lockTokens.Guard(t.Context(), tx), want: "carries no lock", wantNoLock: true},
+		{
+			name:       "no lock",
+			guard:      func() error { return lockTokens.Guard(t.Context(), tx) },
+			want:       "carries no lock",
+			wantNoLock: true,
+		},
 		{
 			name:       "named lock is missing",
-			err:        lockTokens.Guard(locked, tx, "a", "b"),
+			guard:      func() error { return lockTokens.Guard(locked, tx, "a", "b") },
 			want:       `does not carry the lock "b"`,
 			wantNoLock: true,
 		},
 
-		{name: "empty lock name", err: guardWith("", firstSlot, 33), want: "empty name"},
-		{name: "zero token", err: guardWith("b", firstSlot, 0), want: "0 is not a fencing token"},
-		{name: "negative token", err: guardWith("b", firstSlot, -1, "b"), want: `(lock "b")`},
-		{name: "token too large", err: guardWith("b", firstSlot, maxToken+1), want: "is not a fencing token"},
-		{name: "negative slot", err: guardWith("b", -1, 33), want: "cannot have slot -1"},
-		{name: "slot too large", err: guardWith("b", redlock.MaxSlots, 33), want: "cannot have slot 256"},
+		{
+			name:  "empty lock name",
+			guard: func() error { return guardWith("", firstSlot, ourToken) },
+			want:  "empty name",
+		},
+		{
+			name:  "zero token",
+			guard: func() error { return guardWith("b", firstSlot, 0) },
+			want:  "0 is not a fencing token",
+		},
+		{
+			name:  "negative token",
+			guard: func() error { return guardWith("b", firstSlot, -1, "b") },
+			want:  `(lock "b")`,
+		},
+		{
+			name:  "token too large",
+			guard: func() error { return guardWith("b", firstSlot, maxToken+1) },
+			want:  "is not a fencing token",
+		},
+		{
+			name:  "negative slot",
+			guard: func() error { return guardWith("b", -1, ourToken) },
+			want:  "cannot have slot -1",
+		},
+		{
+			name:  "slot too large",
+			guard: func() error { return guardWith("b", redlock.MaxSlots, ourToken) },
+			want:  "cannot have slot 256",
+		},
 
-		{name: "pool", err: lockTokens.Guard(locked, new(sql.DB)), want: "*sql.DB is not a transaction"},
-		{name: "connection", err: lockTokens.Guard(locked, new(sql.Conn)), want: "*sql.Conn is not a transaction"},
-		{name: "nil transaction", err: lockTokens.Guard(locked, nil), want: "is not a transaction"},
-		{name: "pgx pool", err: fence.GuardPgx(locked, lockTokens, pgxPool{}), want: "is not a transaction"},
+		{
+			name:  "pool",
+			guard: func() error { return lockTokens.Guard(locked, new(sql.DB)) },
+			want:  "*sql.DB is not a transaction",
+		},
+		{
+			name:  "connection",
+			guard: func() error { return lockTokens.Guard(locked, new(sql.Conn)) },
+			want:  "*sql.Conn is not a transaction",
+		},
+		{
+			name:  "nil transaction",
+			guard: func() error { return lockTokens.Guard(locked, nil) },
+			want:  "is not a transaction",
+		},
+		{
+			name:  "pgx pool",
+			guard: func() error { return fence.GuardPgx(locked, lockTokens, pgxPool{}) },
+			want:  "is not a transaction",
+		},
 
-		{name: "zero Table", err: fence.Table{}.Guard(locked, tx), want: "needs a name"},
-		{name: "empty table name", err: fence.MySQLTable("").Guard(locked, tx), want: "needs a name"},
+		{
+			name:  "zero Table",
+			guard: func() error { return fence.Table{}.Guard(locked, tx) },
+			want:  "needs a name",
+		},
+		{
+			name:  "empty table name",
+			guard: func() error { return fence.MySQLTable("").Guard(locked, tx) },
+			want:  "needs a name",
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			assert.ErrorIs(t, tt.err, redlock.ErrInvalid)
-			assert.ErrorContains(t, tt.err, tt.want)
-			assert.Equal(t, tt.wantNoLock, errors.Is(tt.err, fence.ErrNoLock), "whether %q matches ErrNoLock", tt.err)
+			err := tt.guard()
+
+			assert.ErrorIs(t, err, redlock.ErrInvalid)
+			assert.ErrorContains(t, err, tt.want)
+			assert.Equal(t, tt.wantNoLock, errors.Is(err, fence.ErrNoLock), "whether %q matches ErrNoLock", err)
 		})
 	}
 }
@@ -178,11 +238,13 @@ func TestWithLockNestsWithAcquiredLocks(t *testing.T) {
 	locks := redlocktest.New(t)
 	outer := mustAcquire(t, t.Context(), locks.Client, "m")
 
-	inner := mustAcquire(t, fence.WithLock(outer.Context(), "z", firstSlot, 33), locks.Client, "a")
-	assertGuardedRows(t, inner.Context(), "a", "m", "z")
+	inner := mustAcquire(t, fence.WithLock(outer.Context(), "z", firstSlot, ourToken), locks.Client, "a")
+	tx := mustGuard(t, inner.Context())
+	assert.Equal(t, []string{"a", "m", "z"}, tx.rows)
 
-	tokens := assertGuardedRows(t, fence.WithLock(inner.Context(), "z", firstSlot, 34), "a", "m", "z")
-	assert.Equal(t, redlock.Token(34), tokens["z"], "the innermost token wins")
+	tx = mustGuard(t, fence.WithLock(inner.Context(), "z", firstSlot, laterToken))
+	assert.Equal(t, []string{"a", "m", "z"}, tx.rows)
+	assert.Equal(t, redlock.Token(laterToken), tx.tokens["z"], "the innermost token wins")
 }
 
 func TestWithLockDoesNotLetItsCallerReenter(t *testing.T) {
@@ -223,15 +285,6 @@ func (r *echoedRows) Scan(dest ...any) error {
 	*dest[1].(*any) = r.values[1]
 	r.values = r.values[2:]
 	return nil
-}
-
-// assertGuardedRows checks that guarding all locks in ctx uses exactly these rows, in this order. It
-// returns each row's token.
-func assertGuardedRows(t *testing.T, ctx context.Context, want ...string) map[string]redlock.Token {
-	t.Helper()
-	tx := mustGuard(t, ctx)
-	assert.Equal(t, want, tx.rows, "rows that the guard locked")
-	return tx.tokens
 }
 
 // mustGuard guards the named locks, or all locks in ctx if there are no names, in a new transaction.

@@ -202,7 +202,8 @@ func TestHandlerKeepsTheTokenAndFreesTheResourceAfterAPanic(t *testing.T) {
 
 			assert.PanicsWithValue(t, http.ErrAbortHandler, func() { serve(h, req) }, method)
 
-			requireStale(t, fence.Refused(serve(h, newRequest("33"))), fence.StaleError{Token: 33, Seen: 34})
+			resp := serve(h, newRequest("33"))
+			requireStale(t, fence.Refused(resp), fence.StaleError{Token: 33, Seen: 34})
 		}
 	})
 }
