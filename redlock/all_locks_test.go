@@ -311,7 +311,8 @@ func TestLocksSurviveTheOutageThatOneLockSurvives(t *testing.T) {
 
 		// Extend outlasts an outage, because it may use the rest of the lease.
 		m.loseFor(outage)
-		require.NoError(t, truncated(set.Extend(t.Context())))
+		err := set.Extend(t.Context())
+		require.NoError(t, truncated(err))
 
 		// Release gives up during a second outage, but the client retries in the background.
 		start := time.Now()
@@ -320,7 +321,7 @@ func TestLocksSurviveTheOutageThatOneLockSurvives(t *testing.T) {
 		assert.LessOrEqual(t, time.Since(start), 2*defaultMasterTimeout, "duration of Release")
 
 		time.Sleep(outage + 3*defaultMasterTimeout) // too short for the keys to expire
-		_, err := m.healthyClient(t).AcquireAll(t.Context(), names, redlock.WithMaxWait(0))
+		_, err = m.healthyClient(t).AcquireAll(t.Context(), names, redlock.WithMaxWait(0))
 		assert.NoError(t, truncated(err), "the repeated releases must have freed every lock")
 	})
 }

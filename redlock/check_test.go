@@ -135,7 +135,8 @@ func TestCheckAcceptsTheLossOfAMinority(t *testing.T) {
 		health, err = client.Check(bounded(t))
 		requireOnlyError(t, err, redlock.ErrNoQuorum)
 		assertOnlyTheseAreDown(t, health.Masters, down)
-		requireOnlyError(t, errorOf(connect(t, c.urls(""))), redlock.ErrNoQuorum)
+		_, err = connect(t, c.urls(""))
+		requireOnlyError(t, err, redlock.ErrNoQuorum)
 	}
 }
 

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // ignoreConnections makes an address drop connection attempts, as a firewall would. It fills a
@@ -32,15 +34,17 @@ func ignoreConnections(t *testing.T, addr netip.AddrPort) {
 	}
 }
 
-// The dial timeout is an hour, and a net.Dialer would spend half of it on the silent address.
+// Connect raises the dial timeout to the master timeout, which is an hour here. A net.Dialer would spend
+// half of that hour on the silent address.
 func TestConnectGetsPastASilentAddressOfAName(t *testing.T) {
 	t.Parallel()
+	const silentIP = "127.0.0.2"
 	master := startMasters(t, 1).addrs()[0]
-	addr := serveName(t, nil, record{ip: "127.0.0.2"}, record{ip: "127.0.0.3", master: master})
+	addr := serveName(t, noTLS, record{ip: silentIP}, record{ip: "127.0.0.3", master: master})
 	_, port, _ := net.SplitHostPort(addr)
-	ignoreConnections(t, netip.MustParseAddrPort("127.0.0.2:"+port))
+	ignoreConnections(t, netip.MustParseAddrPort(net.JoinHostPort(silentIP, port)))
 
-	client, err := connect(t, []string{"redis://" + addr})
+	client, err := connect(t, []string{"redis://" + addr}, redlock.WithMasterTimeout(time.Hour))
 
 	require.NoError(t, err)
 	acquireExtendRelease(t, client, "lock")

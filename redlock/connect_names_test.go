@@ -23,6 +23,9 @@ import (
 // A record is one IP address of a host name, and the master that it leads to, if any.
 type record struct{ ip, master string }
 
+// noTLS makes serveName relay plain TCP.
+var noTLS *tls.Config
+
 // serveName returns "host:port" for a name that resolves to the records' IP addresses, each of
 // which relays to its master. The relays use TLS if config is not nil.
 func serveName(t *testing.T, config *tls.Config, records ...record) string {
@@ -74,7 +77,7 @@ func TestConnectRefusesANameWithTheAddressesOfSeveralMasters(t *testing.T) {
 		{ip: "127.0.0.5", master: a},
 		{ip: "127.0.0.6", master: b}, // only the last address reveals the second server
 	}
-	plain := serveName(t, nil, records...)
+	plain := serveName(t, noTLS, records...)
 
 	_, err := connect(t, []string{"redis://" + plain})
 	requireFinding(t, err, redlock.ErrUnfit, redlock.FindingSeveralServers)
@@ -108,7 +111,7 @@ func TestConnectAcceptsANameWhoseAddressesLeadToOneMaster(t *testing.T) {
 	}
 	for name, records := range tests {
 		t.Run(name, func(t *testing.T) {
-			client, err := connect(t, []string{"redis://" + serveName(t, nil, records...)})
+			client, err := connect(t, []string{"redis://" + serveName(t, noTLS, records...)})
 			require.NoError(t, err)
 			acquireExtendRelease(t, client, "lock")
 
@@ -133,9 +136,35 @@ func TestConnectUsesTLSForAHostName(t *testing.T) {
 	acquireExtendRelease(t, client, "lock")
 }
 
+func TestCheckWarnsOfAnEmptyHost(t *testing.T) {
+	addr := startServers(t, 1).addrs()[0]
+	port := addr[strings.LastIndex(addr, ":"):]
+	tests := map[string]struct {
+		beforePort  string
+		wantWarning bool
+	}{
+		"only a port":            {beforePort: "", wantWarning: true},
+		"credentials and a port": {beforePort: "default:any@", wantWarning: true},
+		"explicit host":          {beforePort: "localhost"},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			client, err := connect(t, []string{"redis://" + test.beforePort + port})
+			require.NoError(t, err)
+			acquireExtendRelease(t, client, "lock")
+
+			health, err := client.Check(bounded(t))
+
+			require.NoError(t, err)
+			found := findingCodes(health.Masters[0].Findings)
+			assert.Equal(t, test.wantWarning, slices.Contains(found, redlock.FindingEmptyHost), "findings: %v", found)
+		})
+	}
+}
+
 func TestCheckWarnsIfItCannotAskEachAddressOfAName(t *testing.T) {
 	master := startServers(t, 1).addrs()[0]
-	addr := serveName(t, nil, record{ip: "127.0.0.2", master: master}, record{ip: "127.0.0.3", master: master})
+	addr := serveName(t, noTLS, record{ip: "127.0.0.2", master: master}, record{ip: "127.0.0.3", master: master})
 	_, port, _ := net.SplitHostPort(addr)
 	byNameOnly := func(ctx context.Context, network, to string) (net.Conn, error) {
 		if strings.HasPrefix(to, "127.") {

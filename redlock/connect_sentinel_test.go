@@ -1,8 +1,6 @@
 package redlock_test
 
 import (
-	"slices"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -87,30 +85,4 @@ func TestParseURLAcceptsTheWordSentinelInItsOwnForm(t *testing.T) {
 	_, err := redlock.ParseURL(url)
 
 	require.NoError(t, err)
-}
-
-func TestCheckWarnsOfAnEmptyHost(t *testing.T) {
-	addr := startServers(t, 1).addrs()[0]
-	port := addr[strings.LastIndex(addr, ":"):]
-	tests := map[string]struct {
-		beforePort  string
-		wantWarning bool
-	}{
-		"only a port":            {beforePort: "", wantWarning: true},
-		"credentials and a port": {beforePort: "default:any@", wantWarning: true},
-		"explicit host":          {beforePort: "localhost"},
-	}
-	for name, test := range tests {
-		t.Run(name, func(t *testing.T) {
-			client, err := connect(t, []string{"redis://" + test.beforePort + port})
-			require.NoError(t, err)
-			acquireExtendRelease(t, client, "lock")
-
-			health, err := client.Check(bounded(t))
-
-			require.NoError(t, err)
-			found := findingCodes(health.Masters[0].Findings)
-			assert.Equal(t, test.wantWarning, slices.Contains(found, redlock.FindingEmptyHost), "findings: %v", found)
-		})
-	}
 }

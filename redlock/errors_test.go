@@ -231,7 +231,8 @@ func TestAcquireReturnsTheCauseOfACanceledContext(t *testing.T) {
 
 	// The call does not queue behind a holder either.
 	l := mustAcquire(t, client, "lock")
-	require.ErrorIs(t, errorOf(client.Acquire(ctx, "lock")), context.Canceled)
+	_, err := client.Acquire(ctx, "lock")
+	require.ErrorIs(t, err, context.Canceled)
 	mustRelease(t, l)
 	assertNoQueues(t, client)
 }
@@ -375,7 +376,8 @@ func TestOperatorCallsReportACanceledContextAndAClosedClient(t *testing.T) {
 	sent := len(m.requests())
 	requireEachCallFails := func(ctx context.Context, want error) {
 		t.Helper()
-		require.ErrorIs(t, errorOf(client.Status(ctx, "lock")), want)
+		_, err := client.Status(ctx, "lock")
+		require.ErrorIs(t, err, want)
 		require.ErrorIs(t, client.CheckStuck(ctx, "lock"), want)
 		require.ErrorIs(t, client.Revoke(ctx, holders, redlock.WithMaxWait(0)), want)
 		assert.Len(t, m.requests(), sent, "the calls must send nothing")
@@ -388,7 +390,8 @@ func TestOperatorCallsReportACanceledContextAndAClosedClient(t *testing.T) {
 	cancel()
 	requireEachCallFails(canceled, context.Canceled)
 	requireOnlyError(t, client.CheckStuck(canceled, "lock"), context.Canceled) // and not an outage
-	requireOnlyError(t, errorOf(client.Status(canceled, "lock")), context.Canceled)
+	_, err := client.Status(canceled, "lock")
+	requireOnlyError(t, err, context.Canceled)
 
 	require.NoError(t, client.Close())
 	requireEachCallFails(t.Context(), redlock.ErrClosed)

@@ -346,7 +346,8 @@ func TestExtendSucceedsIfSlowMastersReplyWithinTheLease(t *testing.T) {
 				delayReplies(roundTrip)
 				start := time.Now()
 				for time.Since(start) < redlock.DefaultTTL*5/2 {
-					require.NoError(t, truncated(set.Extend(t.Context())), "after %v", time.Since(start))
+					err := set.Extend(t.Context())
+					require.NoError(t, truncated(err), "after %v", time.Since(start))
 					time.Sleep(time.Second / 2)
 				}
 

@@ -1,7 +1,6 @@
 package redlock_test
 
 import (
-	"os"
 	"os/exec"
 	"strings"
 	"testing"
@@ -9,14 +8,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
-
-// readFile returns the contents of a file.
-func readFile(t *testing.T, name string) string {
-	t.Helper()
-	text, err := os.ReadFile(name)
-	require.NoError(t, err)
-	return string(text)
-}
 
 const quorumlockModule = "github.com/quorumlock/quorumlock/"
 

@@ -62,7 +62,8 @@ func TestAcquireAllAdmitsSeveralHolders(t *testing.T) {
 	withEachMultiHolderKind(t, func(t *testing.T, locks *redlocktest.Locks, kind redlock.Option) {
 		first, err := locks.AcquireAll(t.Context(), []string{"a", "b"}, kind)
 		require.NoError(t, err)
-		require.NoError(t, errorOf(locks.AcquireAll(t.Context(), []string{"b", "a"}, kind)))
+		_, err = locks.AcquireAll(t.Context(), []string{"b", "a"}, kind)
+		require.NoError(t, err)
 		assert.Equal(t, 2, locks.Holders("a"))
 		assert.Equal(t, 2, locks.Holders("b"))
 
@@ -108,7 +109,8 @@ func TestMinHoldKeepsEachSlot(t *testing.T) {
 			require.NoError(t, mustTryAcquire(t, t.Context(), locks.Client, "a").Release(t.Context()))
 
 			time.Sleep(hold - time.Second)
-			requireOnlyError(t, errorOf(locks.TryAcquire(t.Context(), "a")), redlock.ErrHeld)
+			_, err := locks.TryAcquire(t.Context(), "a")
+			requireOnlyError(t, err, redlock.ErrHeld)
 			time.Sleep(3 * time.Second) // past the end of the hold
 		}
 	})
@@ -150,7 +152,9 @@ func TestTryAcquireRefusesInvalidUsesOfSlotsAndSharedLocks(t *testing.T) {
 	}
 	for name, opts := range invalid {
 		t.Run(name, func(t *testing.T) {
-			requireOnlyError(t, errorOf(locks.TryAcquire(ctx, "a", opts...)), redlock.ErrInvalid)
+			_, err := locks.TryAcquire(ctx, "a", opts...)
+
+			requireOnlyError(t, err, redlock.ErrInvalid)
 		})
 	}
 }
@@ -235,7 +239,8 @@ func handOverSlot(t *testing.T, c *cluster, a, b *redlock.Client) {
 	slots := redlock.WithSlots(2)
 	one, two := mustAcquire(t, a, name, slots), mustAcquire(t, a, name, slots)
 	assert.ElementsMatch(t, []int{0, 1}, []int{one.Slot(), two.Slot()})
-	requireOnlyError(t, errorOf(b.TryAcquire(bounded(t), name, slots)), redlock.ErrHeld)
+	_, err := b.TryAcquire(bounded(t), name, slots)
+	requireOnlyError(t, err, redlock.ErrHeld)
 	mustFailToAcquire(t, b, name, redlock.ErrHeld) // an exclusive lock is refused too
 
 	waiter := acquireAsync(bounded(t), b.Acquire, name, slots)
@@ -270,7 +275,8 @@ func readThenWrite(t *testing.T, c *cluster, a, b *redlock.Client) {
 	c.awaitHeld(transport.WaitersKey(name)) // until b is on the wait list
 	mustRelease(t, two)
 	writer := awaitGrant(t, waiter)
-	requireOnlyError(t, errorOf(a.TryAcquire(bounded(t), name, shared)), redlock.ErrHeld)
+	_, err := a.TryAcquire(bounded(t), name, shared)
+	requireOnlyError(t, err, redlock.ErrHeld)
 
 	// A reader follows the writer.
 	waiter = acquireAsync(bounded(t), a.Acquire, name, shared)

@@ -108,11 +108,14 @@ func TestNamesCountsOnlySuccessfulLocksAndEveryUnlock(t *testing.T) {
 	opts := []redlock.Option{redlock.WithMaxWait(0)}
 	names := client.Names(opts...)
 	clear(opts) // Names must have copied them
-	require.NoError(t, errorOf(names.Lock(t.Context(), "a")))
-	require.NoError(t, errorOf(names.Lock(t.Context(), "b")))
+	_, err := names.Lock(t.Context(), "a")
+	require.NoError(t, err)
+	_, err = names.Lock(t.Context(), "b")
+	require.NoError(t, err)
 
 	// Neither a failed Lock nor an invalid Unlock counts.
-	requireOnlyError(t, errorOf(names.Lock(t.Context(), "b")), redlock.ErrHeld)
+	_, err = names.Lock(t.Context(), "b")
+	requireOnlyError(t, err, redlock.ErrHeld)
 	var nilContext context.Context
 	requireInvalid(t, names.Unlock(nilContext, "b"), "context is nil")
 

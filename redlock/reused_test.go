@@ -70,7 +70,10 @@ func TestNamesCopiesTheNamesOfLockAndUnlock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := redlocktest.New(t)
 		names := locks.Names()
-		lock := func(name string) { require.NoError(t, errorOf(names.Lock(t.Context(), name))) }
+		lock := func(name string) {
+			_, err := names.Lock(t.Context(), name)
+			require.NoError(t, err)
+		}
 
 		testenv.Reused("item", lock)
 		locks.Expire("item")

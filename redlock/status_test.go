@@ -409,7 +409,8 @@ func TestStatusReportsOtherData(t *testing.T) {
 
 	// A token counter that is not a number makes the only master unusable for that lock.
 	c.set("{lock}:fence", "text")
-	requireOnlyError(t, errorOf(client.Status(bounded(t), "lock")), redlock.ErrNoQuorum)
+	_, err := client.Status(bounded(t), "lock")
+	requireOnlyError(t, err, redlock.ErrNoQuorum)
 }
 
 func TestStatusOmitsAReaderWhoseLeaseHasExpired(t *testing.T) {
