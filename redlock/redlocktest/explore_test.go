@@ -557,7 +557,10 @@ func TestExploreLetsACallPollForASlowOne(t *testing.T) {
 	const (
 		pollInterval = time.Millisecond
 		stall        = 6 * time.Second
-		manyPolls    = int64(stall/pollInterval) * 2 / 3
+
+		// The stall has room for at most 6000 polls. This number leaves a margin below that, and still exceeds
+		// the number of steps after which Explore normally gives up on a call.
+		manyPolls int64 = 4000
 	)
 	var busy atomic.Bool
 	var polls atomic.Int64
