@@ -21,11 +21,12 @@ func TestPollGivesUpWithinAMinute(t *testing.T) {
 
 func TestPollWaitsLongerOnASlowMachine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		const promisedAttempts = 450 // the limit of 45 s, at no more than 100 ms per attempt
 		attempts := 0
 		slowCondition := func() bool {
 			time.Sleep(time.Minute)
 			attempts++
-			return attempts == 400 // poll promises at least 450 attempts
+			return attempts == promisedAttempts
 		}
 
 		met := poll(slowCondition)
