@@ -51,7 +51,8 @@ func TestPowerLossLosesWritesSinceTheLastFsyncOnEachKind(t *testing.T) {
 		ctx := testenv.Bounded(t)
 		do(t, m, "SET", "old", "1")
 		if c.Kind == embedded.Kind {
-			require.ErrorIs(t, errorOf(m.PowerLoss(ctx)), masters.ErrUnsupported)
+			_, err := m.PowerLoss(ctx)
+			require.ErrorIs(t, err, masters.ErrUnsupported)
 			do(t, m, "PING") // the refused fault has left the master running
 			return
 		}

@@ -29,8 +29,10 @@ func TestPauseDelaysRequestsUntilResumeOnEachKind(t *testing.T) {
 		assertEmulated(t, c.Kind == embedded.Kind, proof)
 
 		// A paused master accepts no further pause or clock jump, and does not reply.
-		require.ErrorContains(t, errorOf(m.Pause(ctx)), "is paused")
-		require.ErrorContains(t, errorOf(m.StepClock(ctx, time.Minute)), "is paused")
+		_, err = m.Pause(ctx)
+		require.ErrorContains(t, err, "is paused")
+		_, err = m.StepClock(ctx, time.Minute)
+		require.ErrorContains(t, err, "is paused")
 		short, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
 		defer cancel()
 		assert.Error(t, m.Client().Ping(short).Err(), "a paused master must not reply")

@@ -176,8 +176,10 @@ func TestFaultsNeedAMasterInTheRightStateOnEachKind(t *testing.T) {
 
 		require.NoError(t, m.Kill(ctx))
 		require.ErrorContains(t, m.Kill(ctx), "is down")
-		require.ErrorContains(t, errorOf(m.StepClock(ctx, time.Minute)), "is down")
-		require.ErrorContains(t, errorOf(m.StartReplica(ctx)), "is down")
+		_, err := m.StepClock(ctx, time.Minute)
+		require.ErrorContains(t, err, "is down")
+		_, err = m.StartReplica(ctx)
+		require.ErrorContains(t, err, "is down")
 
 		require.NoError(t, m.Close())
 		require.NoError(t, m.Close(), "Close is idempotent")
