@@ -160,25 +160,30 @@ func TestReportsMatchTheirGoldenFiles(t *testing.T) {
 	texts := map[string]string{}
 	for _, e := range examples {
 		r, stories := e.run()
-		reports := map[string]func(io.Writer) error{
-			"terminal.txt": r.Terminal,
-			"odds.txt":     r.TerminalOdds,
-			"results.md":   r.Markdown,
-			"tables.md":    r.Tables,
-			"claims.md":    r.Claims,
-			"matrix.md":    r.Matrix,
-			"timeline.svg": func(w io.Writer) error { return Picture(w, stories) },
-			"page.txt": func(w io.Writer) error {
-				_, err := io.WriteString(w, visibleText(t, r, stories))
-				return err
-			},
-		}
+		reports := reportWriters(t, r, stories)
 		for _, name := range e.reports {
 			texts[e.name+"/"+name] = render(t, reports[name])
 		}
 	}
 
 	golden.Match(t, texts)
+}
+
+// reportWriters returns the function that writes each report of a run, by the name of its golden file.
+func reportWriters(t *testing.T, r Results, stories []Story) map[string]func(io.Writer) error {
+	return map[string]func(io.Writer) error{
+		"terminal.txt": r.Terminal,
+		"odds.txt":     r.TerminalOdds,
+		"results.md":   r.Markdown,
+		"tables.md":    r.Tables,
+		"claims.md":    r.Claims,
+		"matrix.md":    r.Matrix,
+		"timeline.svg": func(w io.Writer) error { return Picture(w, stories) },
+		"page.txt": func(w io.Writer) error {
+			_, err := io.WriteString(w, visibleText(t, r, stories))
+			return err
+		},
+	}
 }
 
 var (
