@@ -27,6 +27,7 @@ var wrongLocks = []lockCase{
 
 	// Choosing and counting masters.
 	{masters: 5, variants: "small-quorum", scenario: "quorum-size", want: "more than half of all masters"},
+	{masters: 5, variants: "quorum-at-start", scenario: "quorum-size", want: "more than half of all masters"},
 	{masters: 3, variants: "quorum-of-replies", scenario: "quorum-size", want: "not of the masters that replied"},
 	{masters: 1, variants: "errors-grant", scenario: "quorum-size", want: "count an error as a refusal"},
 	{masters: 3, variants: "needs-all", scenario: "quorum-size", want: "even if one fails"},
@@ -51,39 +52,43 @@ var wrongLocks = []lockCase{
 	{masters: 1, variants: "getset", scenario: "split-release", want: "a random value"},
 	{masters: 3, variants: "setnx-expire in-turn", scenario: "crash-in-acquire", want: "its expiry in one command"},
 
-	// Slow grants, cleanup and release.
-	{masters: 1, variants: "from-reply", scenario: "slow-grant", want: "not from the reply"},
-	{masters: 1, variants: "from-reply", scenario: "pause-in-acquire", want: "not from the reply"},
-	{masters: 3, variants: "no-cleanup", scenario: "cleanup", want: "after a failed attempt"},
-	{masters: 3, variants: "known-grants", scenario: "cleanup", want: "did not appear to grant"},
-	{masters: 1, variants: "blind-del no-cleanup", scenario: "release-race", want: "and delete the key"},
-	{masters: 3, variants: "get-then-del", scenario: "release-race", want: "and delete the key"},
-	{masters: 1, variants: "getset", scenario: "release-race", want: "and delete the key"},
-
-	// Extension.
-	{masters: 1, variants: "blind-extend", scenario: "late-extend", want: "call PEXPIRE"},
-	{masters: 1, variants: "extend-by-set", scenario: "extend-race", want: "call PEXPIRE"},
-	{masters: 3, variants: "get-then-expire", scenario: "extend-race", want: "call PEXPIRE"},
-	{masters: 1, variants: "adds-seconds extend-by-set", scenario: "extend-race", want: "call PEXPIRE"},
-	{masters: 1, variants: "revives", scenario: "reviving-extend", want: "fail if the key is missing"},
-	{masters: 1, variants: "local-extend", scenario: "extended-lease", want: "PEXPIRE with ttl_ms"},
-	{masters: 3, variants: "extend-on-any", scenario: "extend-without-majority", want: "fail an extension unless"},
-
-	// Votes, elapsed time and clock drift.
-	{masters: 5, variants: "quorum-at-start", scenario: "quorum-size", want: "more than half of all masters"},
+	// Counting the votes of an attempt.
 	{masters: 5, variants: "timeouts-grant", scenario: "split-votes", want: "count a timeout as a refusal"},
 	{masters: 5, variants: "votes-add-up in-turn", scenario: "split-votes", want: "reset the vote count"},
 	{masters: 3, variants: "votes-add-up", scenario: "split-votes", want: "reset the vote count"},
 	{masters: 5, variants: "replies-grant", scenario: "retried-votes", want: "not every master that replied"},
 	{masters: 5, variants: "retries-add-up", scenario: "retried-votes", want: "including retries"},
 	{masters: 5, variants: "retries-add-up in-turn", scenario: "retried-votes", want: "including retries"},
+	{
+		masters: 5, variants: "stops-at-refusal", scenario: "minority-taken",
+		want: "even if one has another client's key",
+	},
+
+	// Elapsed time and clock drift in an attempt.
+	{masters: 1, variants: "from-reply", scenario: "slow-grant", want: "not from the reply"},
+	{masters: 1, variants: "from-reply", scenario: "pause-in-acquire", want: "not from the reply"},
 	{masters: 5, variants: "after-first-reply", scenario: "slow-majority", want: "not from the reply"},
 	{masters: 5, variants: "unchecked", scenario: "late-grant", want: "fail the attempt"},
 	{masters: 5, variants: "unchecked in-turn", scenario: "late-grant", want: "fail the attempt"},
+	{masters: 3, variants: "free-timeouts", scenario: "late-grant", want: "waiting for an unresponsive master"},
 	{masters: 3, variants: "no-drift in-turn", scenario: "drift-allowance", want: "clock drift"},
+	{masters: 3, variants: "adds-drift", scenario: "drift-allowance", want: "clock drift"},
 
-	// Masters that fail, stall or refuse.
+	// Cleanup after a failed attempt.
+	{masters: 3, variants: "no-cleanup", scenario: "cleanup", want: "after a failed attempt"},
+	{masters: 3, variants: "known-grants", scenario: "cleanup", want: "did not appear to grant"},
 	{masters: 3, variants: "cleans-known-grants", scenario: "cleanup", want: "did not appear to grant"},
+	{masters: 3, variants: "cleans-after-error", scenario: "cleanup-after-refusal", want: "after a failed attempt"},
+	{masters: 3, variants: "cleans-blindly", scenario: "cleanup-after-refusal", want: "even after a failed attempt"},
+	{
+		masters: 3, variants: "cleans-only-minority in-turn", scenario: "cleanup-after-late-grant",
+		want: "after a failed attempt",
+	},
+
+	// Release.
+	{masters: 1, variants: "blind-del no-cleanup", scenario: "release-race", want: "and delete the key"},
+	{masters: 3, variants: "get-then-del", scenario: "release-race", want: "and delete the key"},
+	{masters: 1, variants: "getset", scenario: "release-race", want: "and delete the key"},
 	{
 		masters: 3, variants: "release-ends-at-error", scenario: "release-after-error",
 		want: "without stopping at an error",
@@ -92,25 +97,34 @@ var wrongLocks = []lockCase{
 		masters: 3, variants: "release-ends-at-quorum", scenario: "release-after-error",
 		want: "without stopping at an error",
 	},
+
+	// Extending the key on a master.
+	{masters: 1, variants: "blind-extend", scenario: "late-extend", want: "call PEXPIRE"},
+	{masters: 1, variants: "extend-by-set", scenario: "extend-race", want: "call PEXPIRE"},
+	{masters: 3, variants: "get-then-expire", scenario: "extend-race", want: "call PEXPIRE"},
+	{masters: 1, variants: "adds-seconds extend-by-set", scenario: "extend-race", want: "call PEXPIRE"},
+	{masters: 1, variants: "revives", scenario: "reviving-extend", want: "fail if the key is missing"},
+	{masters: 1, variants: "local-extend", scenario: "extended-lease", want: "PEXPIRE with ttl_ms"},
+
+	// Counting the votes of an extension.
+	{masters: 3, variants: "extend-on-any", scenario: "extend-without-majority", want: "fail an extension unless"},
 	{masters: 5, variants: "replies-extend", scenario: "extend-lost-keys", want: "not every master that replied"},
+	{
+		masters: 5, variants: "extension-by-most-replies", scenario: "extend-lost-keys",
+		want: "not every master that replied",
+	},
 	{masters: 3, variants: "timeouts-extend", scenario: "extend-split-votes", want: "fail an extension unless"},
 	{masters: 5, variants: "extensions-add-up", scenario: "extend-split-votes", want: "reset the vote count"},
 	{
 		masters: 3, variants: "extend-needs-all", scenario: "extend-with-minority-down",
 		want: "extend the lease if a majority agrees",
 	},
-	{masters: 3, variants: "adds-drift", scenario: "drift-allowance", want: "clock drift"},
-	{masters: 3, variants: "free-timeouts", scenario: "late-grant", want: "waiting for an unresponsive master"},
 	{
-		masters: 5, variants: "stops-at-refusal", scenario: "minority-taken",
-		want: "even if one has another client's key",
+		masters: 5, variants: "extension-stops-at-refusal", scenario: "extend-with-minority-lost",
+		want: "even if one lacks the key",
 	},
-	{masters: 3, variants: "cleans-after-error", scenario: "cleanup-after-refusal", want: "after a failed attempt"},
-	{masters: 3, variants: "cleans-blindly", scenario: "cleanup-after-refusal", want: "even after a failed attempt"},
-	{
-		masters: 3, variants: "cleans-only-minority in-turn", scenario: "cleanup-after-late-grant",
-		want: "after a failed attempt",
-	},
+
+	// Elapsed time and clock drift in an extension.
 	{
 		masters: 3, variants: "extension-without-drift in-turn", scenario: "extend-drift-allowance",
 		want: "an extended lease too",
@@ -122,14 +136,6 @@ var wrongLocks = []lockCase{
 	{
 		masters: 3, variants: "extension-unchecked", scenario: "extend-past-lease",
 		want: "fail the extension if no time remains",
-	},
-	{
-		masters: 5, variants: "extension-stops-at-refusal", scenario: "extend-with-minority-lost",
-		want: "even if one lacks the key",
-	},
-	{
-		masters: 5, variants: "extension-by-most-replies", scenario: "extend-lost-keys",
-		want: "not every master that replied",
 	},
 
 	// Circuit breakers.
