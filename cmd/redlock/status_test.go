@@ -15,26 +15,37 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// assertStatus runs status for the lock "k" on five masters, as text and as JSON. It checks the exit status of both,
-// the texts in the first, and the state in the second. It returns the JSON report.
-func (c *cluster) assertStatus(exit int, state redlock.State, texts ...string) lockStatus {
-	t := c.t
-	t.Helper()
-	execute(c.env(), "status", "k").assertExit(t, exit, texts...)
+// statusOutputs holds the results of status in both formats.
+type statusOutputs struct {
+	text, json result
+	report     lockStatus // decoded from json
+}
 
-	got := execute(c.env(), "status", "k", "--json")
-	status := decodeJSON[lockStatus](t, got)
-	got.assertExit(t, exit)
-	assert.Equal(t, state, status.State, got.String())
-	assert.Equal(t, 3, status.Quorum)
-	require.Len(t, status.Masters, 5)
-	return status
+// showStatus runs status for the lock "k", as text and as JSON.
+func (c *cluster) showStatus() statusOutputs {
+	c.t.Helper()
+	text := execute(c.env(), "status", "k")
+	json := execute(c.env(), "status", "k", "--json")
+	return statusOutputs{text: text, json: json, report: decodeJSON[lockStatus](c.t, json)}
+}
+
+// assertState checks the exit status of both formats, the texts in the text output, and the state in the JSON
+// report, which must describe five masters.
+func (s statusOutputs) assertState(t *testing.T, exit int, state redlock.State, texts ...string) {
+	t.Helper()
+	s.text.assertExit(t, exit, texts...)
+	s.json.assertExit(t, exit)
+	assert.Equal(t, state, s.report.State, s.json.String())
+	assert.Equal(t, 3, s.report.Quorum)
+	require.Len(t, s.report.Masters, 5)
 }
 
 func TestStatusShowsAFreeLock(t *testing.T) {
 	c := startMasters(t, 5)
 
-	c.assertStatus(0, redlock.StateFree, "k: free on 5 of 5 masters (quorum 3)")
+	got := c.showStatus()
+
+	got.assertState(t, 0, redlock.StateFree, "k: free on 5 of 5 masters (quorum 3)")
 }
 
 func TestStatusShowsTheHolderButNotItsRandomValue(t *testing.T) {
@@ -45,11 +56,12 @@ func TestStatusShowsTheHolderButNotItsRandomValue(t *testing.T) {
 	owner := fmt.Sprintf("%s:%d", host, os.Getpid())
 	random := c.masters[0].Client().Get(bounded(t), "k").Val()[:8] // the key's value begins with its random part
 
-	status := c.assertStatus(0, redlock.StateHeld, "k: held by "+owner+" on 5 of 5 masters (quorum 3), for another ")
+	got := c.showStatus()
 
-	assert.NotContains(t, fmt.Sprint(status), random)
+	got.assertState(t, 0, redlock.StateHeld, "k: held by "+owner+" on 5 of 5 masters (quorum 3), for another ")
+	assert.NotContains(t, fmt.Sprint(got.report), random)
 
-	for _, m := range status.Masters {
+	for _, m := range got.report.Masters {
 		assert.Equal(t, redlock.StateHeld, m.State)
 		assert.Equal(t, owner, m.Holder)
 		assert.Equal(t, l.Token(), m.Counter)
@@ -64,30 +76,36 @@ func TestStatusShowsTheStateThatAQuorumAgreesOn(t *testing.T) {
 
 	// The holder keeps three of five masters.
 	c.onMasters(3, 4).do("DEL k")
-	c.assertStatus(0, redlock.StateHeld, "on 3 of 5")
+	got := c.showStatus()
+	got.assertState(t, 0, redlock.StateHeld, "on 3 of 5")
 
 	// The holder keeps only two, so the three free masters are a quorum.
 	c.onMaster(2).do("DEL k")
-	c.assertStatus(0, redlock.StateFree, "free on 3 of 5 masters", "a pending or failed attempt")
+	got = c.showStatus()
+	got.assertState(t, 0, redlock.StateFree, "free on 3 of 5 masters", "a pending or failed attempt")
 
 	// Two clients have two masters each. The other client's keys name no owner, and never expire.
 	c.onMasters(2, 3).do("SET k other")
-	c.assertStatus(0, redlock.StateSplit, "split: ", "held by an unknown client on 2", "free on 1", "never")
+	got = c.showStatus()
+	got.assertState(t, 0, redlock.StateSplit, "split: ", "held by an unknown client on 2", "free on 1", "never")
 
 	// The other client reaches a quorum.
 	c.onMaster(4).do("SET k other")
-	c.assertStatus(0, redlock.StateHeld, "held by an unknown client on 3 of 5 masters (quorum 3), without an expiry",
-		"another library")
+	got = c.showStatus()
+	got.assertState(t, 0, redlock.StateHeld,
+		"held by an unknown client on 3 of 5 masters (quorum 3), without an expiry", "another library")
 
 	// The master that decides the vote is down.
 	c.killMaster(4)
-	status := c.assertStatus(exitNoQuorum, redlock.StateUnknown, "unknown: ", "errors from 1", "connection refused")
-	assert.NotEmpty(t, status.Masters[4].Error)
+	got = c.showStatus()
+	got.assertState(t, exitNoQuorum, redlock.StateUnknown, "unknown: ", "errors from 1", "connection refused")
+	assert.NotEmpty(t, got.report.Masters[4].Error)
 
 	// Three free masters outvote the dead one and one with unrelated data.
 	c.onMasters(0, 1, 2, 3).do("DEL k")
 	c.onMaster(0).do("LPUSH k 1")
-	c.assertStatus(0, redlock.StateFree, "free on 3 of 5", "has unrelated data under the lock's key", "WRONGTYPE")
+	got = c.showStatus()
+	got.assertState(t, 0, redlock.StateFree, "free on 3 of 5", "has unrelated data under the lock's key", "WRONGTYPE")
 }
 
 func TestStatusAnswersDespiteAStalledMaster(t *testing.T) {
