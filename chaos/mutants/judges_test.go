@@ -20,8 +20,8 @@ const simtest = root + "/redlock/simtest"
 func TestEachJudgeHasAMutant(t *testing.T) {
 	source, err := os.ReadFile(simtest + "/sentences_test.go")
 	require.NoError(t, err)
-	declarations := regexp.MustCompile(`newJudge\("(.*?)"`).FindAllStringSubmatch(string(source), -1)
-	require.NotEmpty(t, declarations, "found no calls of newJudge")
+	declarations := regexp.MustCompile(`newChecker\("(.*?)"`).FindAllStringSubmatch(string(source), -1)
+	require.NotEmpty(t, declarations, "found no calls of newChecker")
 
 	var covered []string
 	for _, m := range mutants.ForJudges() {

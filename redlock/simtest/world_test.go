@@ -139,7 +139,7 @@ func (w *world) connectWith(
 		}
 	}
 
-	// use returns its argument, and records that the tests cover that part of the API.
+	// withCoverage returns its argument, and records that the tests cover that part of the API.
 	defaults := []redlock.Option{
 		withCoverage(redlock.WithClock)(c.clock),
 		withCoverage(redlock.WithRandom)(w.rng),
