@@ -24,8 +24,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
-// The tokens of three successive holders of a lock. Only their order matters. Tests that spell a token in
-// a header or a file name, or that list a whole history, write these numbers out.
+// The tokens of three successive holders of a lock. Only their order matters.
 const (
 	earlierToken = 32
 	ourToken     = 33
