@@ -39,7 +39,7 @@ var takeTurns = chaos.Scenario{
 			}
 			one.Leave()
 			two.TryAcquireFor(s.TTL / 2)
-			s.Require(!two.Inside() || one.Until() == 0 || s.Now() < one.Until(), tooSlow)
+			s.Require(!two.Inside() || !leaseExpired(s, one), tooSlow)
 			defer two.Leave()
 			return !two.Inside()
 		}), releasesNothing)

@@ -75,6 +75,12 @@ func warmUp(clients ...*chaos.Client) {
 // sections.
 func bothHold(one, two *chaos.Client) bool { return one.Inside() && two.Inside() }
 
+// leaseExpired reports whether c's last lease has run out. Unlike [chaos.Client.InLease], it also
+// applies after c has left its critical section.
+func leaseExpired(s *chaos.Script, c *chaos.Client) bool {
+	return c.Until() != 0 && s.Now() >= c.Until()
+}
+
 // failsTwice reports whether fails returns true on two tries, a lease apart. A single timeout can
 // make even a correct lock leave a key behind or abandon its lease.
 func failsTwice(s *chaos.Script, fails func() bool) bool {

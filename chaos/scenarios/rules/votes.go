@@ -63,8 +63,7 @@ var retriedVotes = chaos.Scenario{
 		one, two, earlier := s.Client(1), s.Client(2), s.Client(3)
 		blameIfGranted := func() {
 			// A client that retries may acquire the lock once the leftover keys have expired.
-			expired := earlier.Until() != 0 && s.Now() >= earlier.Until()
-			s.Require(!one.Granted() || !expired, "client 3's lease expired too early")
+			s.Require(!one.Granted() || !leaseExpired(s, earlier), "client 3's lease expired too early")
 			s.BlameIf(one.Granted(), countsRefusals)
 		}
 		warmUp(one, two)
