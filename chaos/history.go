@@ -124,14 +124,7 @@ func (e Event) Describe() string {
 	case Read:
 		return fmt.Sprintf("reads %d", e.Value)
 	case Wrote:
-		text := fmt.Sprintf("writes %d", e.Value)
-		if e.Lost {
-			text += ", a LOST UPDATE: it overwrites a value it never read"
-		}
-		if e.Stale {
-			text += ", a STALE WRITE: the resource has seen a larger token"
-		}
-		return text
+		return e.describeWrite()
 	case Refused:
 		if e.Op == Read {
 			return e.with("tries to read, but is REFUSED")
@@ -143,6 +136,21 @@ func (e Event) Describe() string {
 		return e.with("gets the lock, although by its own clock the lease has already expired")
 	}
 	return cmp.Or(strings.TrimSpace(e.Text+" "+e.Peers), string(e.Kind))
+}
+
+// describeWrite describes an accepted write and any corruption that it caused.
+func (e Event) describeWrite() string {
+	var harm []string
+	if e.Lost {
+		harm = append(harm, "LOST UPDATE (overwrites a value it never read)")
+	}
+	if e.Stale {
+		harm = append(harm, "STALE WRITE (the resource has seen a larger token)")
+	}
+	if len(harm) == 0 {
+		return fmt.Sprintf("writes %d", e.Value)
+	}
+	return fmt.Sprintf("writes %d: %s", e.Value, strings.Join(harm, "; "))
 }
 
 // with appends the event's details, if any, to text.

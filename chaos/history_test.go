@@ -73,3 +73,15 @@ func TestCurrentNameTranslatesAnOldNameByItsKind(t *testing.T) {
 	assert.Equal(t, "no-lock", CurrentName("scheme", "none"))
 	assert.Equal(t, "no-fault", CurrentName("fault", "none"))
 }
+
+func TestDescribeKeepsEachKindOfCorruptionApart(t *testing.T) {
+	const (
+		lost  = "LOST UPDATE (overwrites a value it never read)"
+		stale = "STALE WRITE (the resource has seen a larger token)"
+	)
+
+	assert.Equal(t, "writes 1", Event{Kind: Wrote, Value: 1}.Describe())
+	assert.Equal(t, "writes 1: "+lost, Event{Kind: Wrote, Value: 1, Lost: true}.Describe())
+	assert.Equal(t, "writes 1: "+stale, Event{Kind: Wrote, Value: 1, Stale: true}.Describe())
+	assert.Equal(t, "writes 1: "+lost+"; "+stale, Event{Kind: Wrote, Value: 1, Lost: true, Stale: true}.Describe())
+}

@@ -39,7 +39,7 @@ const (
 	noHelp     = " Five masters do not help."
 	checksTime = "The client checks the time after the replies, so it sees that its lease has expired and does not take the lock."
 	clockOnOne = "The clock jumps past the lease, so the only key expires early, and client 2 gets the lock."
-	emptyOnOne = "The server restarts without the only key, so client 2 gets the lock while client 1 still has time left."
+	emptyOnOne = "The server restarts and loses the only copy of the lock, so client 2 gets it while client 1 still has time left."
 	bare       = "Client 1 has only three of the five masters: here after a partition, but a race or an outage can do the same. "
 	fourOthers = "Client 1 has all five keys and loses only one, so client 2 falls short of a majority. That is no guarantee, because a race can leave " +
 		"a holder with only three keys. Our client repairs its missing keys, which only makes that rarer."

@@ -51,7 +51,7 @@ func (c *client) acquire() chaos.Hold {
 			c.deny("a fault interfered, so the client will retry")
 			c.awaitChange()
 		case w.inUse(since):
-			c.deny("another client was using the lock, so this client retries")
+			c.deny("the lock was busy; retrying")
 		default:
 			w.record(chaos.Event{Actor: c.name, Kind: chaos.GaveUp})
 			return nil
