@@ -135,7 +135,7 @@ type Grant struct {
 	Until   time.Duration // lease expiry according to the client; 0 if it never expires
 	Why     string        // reason for the failure, if not granted
 	Quorum  bool          // failed because too few masters replied
-	TooLate bool          // failed: the lock reported a successful extension with no time left
+	TooLate bool          // failed: no time was left when the grant or the extension arrived
 }
 
 // A Loss records when a client noticed that it no longer held the lock.

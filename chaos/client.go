@@ -174,14 +174,14 @@ func (c *Client) SendMail() {
 
 // SendWrite sends a write that is held up in the network until [Client.DeliverWrite] is called.
 func (c *Client) SendWrite() {
-	c.fault(Began, FaultPacket, "the network delays its write", func(b BackendClient) (string, error) {
+	c.fault(began(FaultPacket, "late-write"), "the network delays its write", func(b BackendClient) (string, error) {
 		return b.SendWrite(c.snapshot, c.next())
 	})
 }
 
 // DeliverWrite delivers the write sent by [Client.SendWrite].
 func (c *Client) DeliverWrite() {
-	c.fault(Ended, FaultPacket, "the network delivers its write", noProof)
+	c.fault(ended(FaultPacket, "late-write"), "the network delivers its write", noProof)
 	c.write(func(int) (Snapshot, error) { return c.backend.DeliverWrite() })
 }
 
@@ -315,9 +315,10 @@ func (c *Client) recordResult(grant *Grant) {
 	callerChecks := s.rule || s.program && len(s.masters) == 1
 	switch {
 	case !grant.Granted:
-		c.record(Event{At: grant.At, Kind: Denied, Text: grant.Why})
+		c.record(Event{At: grant.At, Kind: Denied, TooLate: grant.TooLate, Text: grant.Why})
 	case expired && callerChecks:
-		c.record(Event{At: grant.At, Kind: Denied, Text: "it gets a grant, but the lock reports that no time remains"})
+		const text = "it gets a grant, but the lock reports that no time remains"
+		c.record(Event{At: grant.At, Kind: Denied, TooLate: true, Text: text})
 	default:
 		c.inside = true
 		c.released = false

@@ -189,7 +189,7 @@ func (c *Client) ExtendLate(meanwhile func()) {
 	meanwhile()
 	s.do(func() error {
 		continued := s.Now()
-		c.record(Event{Kind: Ended, Fault: FaultPause, Text: "resumes (SIGCONT)"})
+		c.recordResume()
 		grant, err := c.backend.Continue()
 		if err == nil && !grant.Granted { // the reply may have timed out
 			grant, err = c.backend.Extend("")

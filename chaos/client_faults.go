@@ -7,12 +7,14 @@ import (
 )
 
 // Stop pauses the client's process, as a long GC pause would.
-func (c *Client) Stop() { c.fault(Began, FaultPause, "is paused (SIGSTOP)", BackendClient.Stop) }
+func (c *Client) Stop() {
+	c.fault(began(FaultPause, "pause"), "is paused (SIGSTOP)", BackendClient.Stop)
+}
 
 // Continue resumes the client's process and completes the acquisition it was paused in, if any.
 func (c *Client) Continue() {
 	c.script.do(func() error {
-		c.record(Event{Kind: Ended, Fault: FaultPause, Text: "resumes (SIGCONT)"})
+		c.recordResume()
 		grant, err := c.backend.Continue()
 		if err == nil && grant != nil {
 			c.recordResult(grant)
@@ -22,21 +24,25 @@ func (c *Client) Continue() {
 }
 
 func (c *Client) recordPause(text string) {
-	c.record(Event{Kind: Began, Fault: FaultPause, Text: text})
+	c.record(Event{Kind: Began, Fault: FaultPause, FaultName: "pause", Text: text})
+}
+
+func (c *Client) recordResume() {
+	c.record(Event{Kind: Ended, Fault: FaultPause, FaultName: "pause", Text: "resumes (SIGCONT)"})
 }
 
 // Suspend suspends the client's machine for d.
 func (c *Client) Suspend(d time.Duration) {
-	c.fault(Began, FaultPause, "its machine is suspended", noProof)
+	c.fault(began(FaultPause, "suspend"), "its machine is suspended", noProof)
 	what := fmt.Sprintf("its machine wakes up after %v", d)
-	c.fault(Ended, FaultPause, what, func(b BackendClient) (string, error) {
+	c.fault(ended(FaultPause, "suspend"), what, func(b BackendClient) (string, error) {
 		return b.Suspend(d)
 	})
 }
 
 // Die kills the client's process.
 func (c *Client) Die() {
-	c.fault(Died, FaultKill, "dies (SIGKILL)", BackendClient.Die)
+	c.fault(&Event{Kind: Died, Fault: FaultKill, FaultName: "crash"}, "dies (SIGKILL)", BackendClient.Die)
 	c.inside = false
 }
 
@@ -44,8 +50,9 @@ func (c *Client) Die() {
 func (c *Client) Partition(masters ...string) {
 	if len(masters) > 0 {
 		c.script.hadSilentMaster = true
-		what := "is partitioned from " + strings.Join(masters, ", ")
-		c.fault(Began, FaultPartition, what, func(b BackendClient) (string, error) {
+		e := began(FaultPartition, "cut")
+		e.Peers = strings.Join(masters, ", ")
+		c.fault(e, "is partitioned from "+e.Peers, func(b BackendClient) (string, error) {
 			return b.Partition(masters...)
 		})
 	}
@@ -53,30 +60,36 @@ func (c *Client) Partition(masters ...string) {
 
 // Heal undoes [Client.Partition] for the given masters.
 func (c *Client) Heal(masters ...string) {
-	what := "can reach " + strings.Join(masters, ", ") + " again"
-	c.fault(Ended, FaultPartition, what, func(b BackendClient) (string, error) {
+	e := ended(FaultPartition, "cut")
+	e.Peers = strings.Join(masters, ", ")
+	c.fault(e, "can reach "+e.Peers+" again", func(b BackendClient) (string, error) {
 		return b.Heal(masters...)
 	})
 }
 
 // LoseReply drops the reply to the client's next request to master and breaks the connection.
 func (c *Client) LoseReply(master string) {
-	c.fault(Began, FaultPacket, "will lose the next reply from "+master, func(b BackendClient) (string, error) {
+	e := began(FaultPacket, "lose-reply")
+	e.Peers = master
+	c.fault(e, "will lose the next reply from "+master, func(b BackendClient) (string, error) {
 		return b.LoseReply(master)
 	})
 }
 
 // ExpectLostReply fails unless [Client.LoseReply] actually dropped a reply.
 func (c *Client) ExpectLostReply(master string) {
-	c.fault(Ended, FaultPacket, "lost a reply from "+master, func(b BackendClient) (string, error) {
+	e := ended(FaultPacket, "lose-reply")
+	e.Peers = master
+	c.fault(e, "lost a reply from "+master, func(b BackendClient) (string, error) {
 		return b.LostReply(master)
 	})
 }
 
 // StepClock steps the client's wall clock.
 func (c *Client) StepClock(d time.Duration) {
-	what := fmt.Sprintf("its wall clock jumps by %v", d)
-	c.fault(Began, FaultClock, what, func(b BackendClient) (string, error) {
+	e := began(FaultClock, "client-clock")
+	e.Amount = d
+	c.fault(e, fmt.Sprintf("its wall clock jumps by %v", d), func(b BackendClient) (string, error) {
 		return b.StepClock(d)
 	})
 }
@@ -84,14 +97,15 @@ func (c *Client) StepClock(d time.Duration) {
 // SetClockRate sets the rate of the client's wall and monotonic clocks. At 0.8, they run 20% slow.
 func (c *Client) SetClockRate(rate float64) {
 	what := fmt.Sprintf("its clocks run at %v times normal speed", rate)
-	c.fault(Began, FaultClock, what, func(b BackendClient) (string, error) {
+	c.fault(began(FaultClock, "slow"), what, func(b BackendClient) (string, error) {
 		return b.SetClockRate(rate)
 	})
 }
 
 // fault injects or clears a client fault.
-func (c *Client) fault(kind Kind, fault FaultKind, what string, act func(BackendClient) (proof string, err error)) {
-	c.script.fault(Event{Actor: c.name, Kind: kind, Fault: fault}, what, func() (string, error) {
+func (c *Client) fault(e *Event, what string, act func(BackendClient) (proof string, err error)) {
+	e.Actor = c.name
+	c.script.fault(e, what, func() (string, error) {
 		return act(c.backend)
 	})
 }
@@ -114,7 +128,7 @@ func (c *Client) StartWorkload(times int) {
 // first write.
 func (c *Client) StartWorkloadAndStop(times int) {
 	what := "starts its workload and is paused (SIGSTOP) before its first write"
-	c.fault(Began, FaultPause, what, func(b BackendClient) (string, error) {
+	c.fault(began(FaultPause, "pause"), what, func(b BackendClient) (string, error) {
 		return b.StartWorkload(c.script.workload, times, BeforeWrite)
 	})
 }

@@ -177,7 +177,7 @@ func (s *Script) MastersOf(holder *Client) (masters []string) {
 // already expired.
 func (s *Script) DropKey(masters ...string) {
 	for _, name := range masters {
-		s.onMaster(name, Began, FaultDataLoss, "loses the lock's key", func(m BackendMaster) (string, error) {
+		s.onMaster(name, began(FaultDataLoss, "drop-key"), "loses the lock's key", func(m BackendMaster) (string, error) {
 			dropping, ok := m.(KeyDroppingMaster)
 			if !ok {
 				return "", errRealOnly
@@ -189,12 +189,12 @@ func (s *Script) DropKey(masters ...string) {
 
 // FailWrites makes the given masters reject all writes or, if fail is false, accept them again.
 func (s *Script) FailWrites(fail bool, masters ...string) {
-	kind, what := Ended, "accepts writes again"
+	event, what := ended, "accepts writes again"
 	if fail {
-		kind, what = Began, "rejects every write with an error"
+		event, what = began, "rejects every write with an error"
 	}
 	for _, name := range masters {
-		s.onMaster(name, kind, FaultPartition, what, func(m BackendMaster) (string, error) {
+		s.onMaster(name, event(FaultPartition, "fail-writes"), what, func(m BackendMaster) (string, error) {
 			failing, ok := m.(failingMaster)
 			if !ok {
 				return "", errRealOnly

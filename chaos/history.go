@@ -87,7 +87,17 @@ type Event struct {
 	Until time.Duration `json:"until_ns,omitempty"`
 	// Began, Ended, Died: the kind of fault.
 	Fault FaultKind `json:"fault,omitempty"`
-	// Began: the masters from which the fault separates the actor.
+	// Began, Ended, Died: which fault of that kind it is, such as "late-write". A fault that the
+	// simulation's plans also have is named as in a plan. The restart of a killed master is
+	// "amnesia" if the master was seen to be empty. Old stories have no names.
+	FaultName string `json:"fault_name,omitempty"`
+	// Began: how far a clock jumps, or else the fault's amount in its plan.
+	Amount time.Duration `json:"amount_ns,omitempty"`
+	// Began: whether the master was seen to have the lock's key before the fault, but not after it.
+	KeyLost bool `json:"key_lost,omitempty"`
+	// Denied: whether the client refused a grant because its lease had already expired.
+	TooLate bool `json:"too_late,omitempty"`
+	// Began, Ended: the masters from which the fault separates the actor, such as "D, E".
 	Peers string `json:"peers,omitempty"`
 	// Text gives details for human readers. No logic depends on it.
 	Text string `json:"text,omitempty"`
@@ -135,7 +145,11 @@ func (e Event) Describe() string {
 	case Overdue:
 		return e.with("gets the lock, although by its own clock the lease has already expired")
 	}
-	return cmp.Or(strings.TrimSpace(e.Text+" "+e.Peers), string(e.Kind))
+	text := e.Text
+	if !strings.Contains(text, e.Peers) { // a script's text already names them
+		text += " " + e.Peers
+	}
+	return cmp.Or(strings.TrimSpace(text), string(e.Kind))
 }
 
 // describeWrite describes an accepted write and any corruption that it caused.

@@ -11,7 +11,7 @@ import (
 // latency does not count as a fault.
 func (c *Client) SetDistance(d time.Duration, masters ...string) {
 	what := fmt.Sprintf("is %v away from %s", d, strings.Join(masters, ", "))
-	c.fault(Said, "", what, func(b BackendClient) (string, error) {
+	c.fault(&Event{Kind: Said}, what, func(b BackendClient) (string, error) {
 		return b.Delay(d, masters...)
 	})
 }

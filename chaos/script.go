@@ -142,8 +142,9 @@ func (s *Script) WaitForWrite() {
 
 // StepClock steps a master's wall clock by d.
 func (s *Script) StepClock(master string, d time.Duration) {
-	what := fmt.Sprintf("its clock jumps by %+v", d)
-	s.onMaster(master, Began, FaultClock, what, func(m BackendMaster) (string, error) {
+	e := began(FaultClock, "clock")
+	e.Amount = d
+	s.watchingKey(master, e, fmt.Sprintf("its clock jumps by %+v", d), func(m BackendMaster) (string, error) {
 		return m.StepClock(d)
 	})
 }
@@ -152,16 +153,28 @@ func (s *Script) StepClock(master string, d time.Duration) {
 func (s *Script) Kill(masters ...string) {
 	for _, m := range masters {
 		s.down[m] = true
-		s.onMaster(m, Began, FaultKill, "is killed", BackendMaster.Kill)
+		s.onMaster(m, began(FaultKill, "kill"), "is killed", BackendMaster.Kill)
 	}
 }
 
 // Start restarts the given masters after [Script.Kill].
 func (s *Script) Start(masters ...string) {
-	for _, m := range masters {
-		s.down[m] = false
-		s.onMaster(m, Ended, FaultKill, "is restarted", BackendMaster.Start)
+	for _, name := range masters {
+		s.down[name] = false
+		e := ended(FaultKill, "restart")
+		s.onMaster(name, e, "is restarted", func(m BackendMaster) (string, error) {
+			proof, err := m.Start()
+			if counted, ok := m.(countedMaster); ok && counted.StartedEmpty() {
+				e.FaultName = "amnesia"
+			}
+			return proof, err
+		})
 	}
+}
+
+// A countedMaster is a [BackendMaster] that counts its keys when it is restarted.
+type countedMaster interface {
+	StartedEmpty() bool // whether the latest Start found no keys
 }
 
 // Restart kills a master and starts it again.
@@ -172,37 +185,39 @@ func (s *Script) Restart(master string) {
 
 // PowerLoss restarts a master, discarding any data not yet on disk.
 func (s *Script) PowerLoss(master string) {
-	s.onMaster(master, Began, FaultDataLoss, "loses power and restarts", BackendMaster.PowerLoss)
+	s.watchingKey(master, began(FaultDataLoss, "power-loss"), "loses power and restarts", BackendMaster.PowerLoss)
 }
 
 // Hang pauses a master until [Script.Resume] is called. Its connections stay open.
 func (s *Script) Hang(master string) {
 	s.hadSilentMaster = true
 	s.down[master] = true
-	s.onMaster(master, Began, FaultPause, "hangs", BackendMaster.Hang)
+	s.onMaster(master, began(FaultPause, "hang"), "hangs", BackendMaster.Hang)
 }
 
 // Resume undoes [Script.Hang]. The master then executes all the requests it has received.
 func (s *Script) Resume(master string) {
 	s.down[master] = false
-	s.onMaster(master, Ended, FaultPause, "resumes", BackendMaster.Resume)
+	s.onMaster(master, ended(FaultPause, "hang"), "resumes", BackendMaster.Resume)
 }
 
 // Evict makes the given masters run out of memory and evict the lock's key.
 func (s *Script) Evict(masters ...string) {
 	for _, m := range masters {
-		s.onMaster(m, Began, FaultDataLoss, "evicts keys", BackendMaster.Evict)
+		s.onMaster(m, began(FaultDataLoss, "evict"), "evicts keys", BackendMaster.Evict)
 	}
 }
 
 // PauseReplication partitions a master from its replica.
 func (s *Script) PauseReplication(master string) {
-	s.onMaster(master, Began, FaultPartition, "is partitioned from its replica", BackendMaster.PauseReplication)
+	const what = "is partitioned from its replica"
+	s.onMaster(master, began(FaultPartition, "cut-replica"), what, BackendMaster.PauseReplication)
 }
 
 // Failover kills a master and promotes its replica.
 func (s *Script) Failover(master string) {
-	s.onMaster(master, Began, FaultKill, "is killed, and its replica is promoted", BackendMaster.Failover)
+	const what = "is killed, and its replica is promoted"
+	s.watchingKey(master, began(FaultKill, "forget"), what, BackendMaster.Failover)
 }
 
 // SetCounter sets the lock's fencing counter on the given masters. This mimics an attempt that
@@ -210,7 +225,7 @@ func (s *Script) Failover(master string) {
 func (s *Script) SetCounter(n redlock.Token, masters ...string) {
 	for _, name := range masters {
 		what := "its counter is ahead of the others"
-		s.onMaster(name, Began, FaultClock, what, func(m BackendMaster) (string, error) {
+		s.onMaster(name, began(FaultClock, "counter"), what, func(m BackendMaster) (string, error) {
 			if err := m.SetCounter(n); err != nil {
 				return "", err
 			}
@@ -270,9 +285,37 @@ func (s *Script) Orphans(since time.Duration) {
 	}
 }
 
+// began returns the event that records the injection of a fault; see [Event.FaultName].
+func began(kind FaultKind, name string) *Event {
+	return &Event{Kind: Began, Fault: kind, FaultName: name}
+}
+
+// ended is like began, for clearing a fault.
+func ended(kind FaultKind, name string) *Event {
+	return &Event{Kind: Ended, Fault: kind, FaultName: name}
+}
+
+// watchingKey is like onMaster, but also records whether the fault removed the lock's key. It
+// claims no loss if the key cannot be read, as on a hung master or a system other than Redis.
+func (s *Script) watchingKey(name string, e *Event, what string, act func(BackendMaster) (proof string, err error)) {
+	s.onMaster(name, e, what, func(m BackendMaster) (string, error) {
+		if s.down[name] {
+			return act(m)
+		}
+		before, _ := m.Key()
+		proof, err := act(m)
+		if err == nil && before.Held {
+			after, err := m.Key()
+			e.KeyLost = err == nil && !after.Held
+		}
+		return proof, err
+	})
+}
+
 // onMaster injects or clears a fault on a master.
-func (s *Script) onMaster(name string, kind Kind, fault FaultKind, what string, act func(BackendMaster) (proof string, err error)) {
-	s.fault(Event{Actor: name, Kind: kind, Fault: fault}, what, func() (string, error) {
+func (s *Script) onMaster(name string, e *Event, what string, act func(BackendMaster) (proof string, err error)) {
+	e.Actor = name
+	s.fault(e, what, func() (string, error) {
 		m, err := s.backend.Master(name)
 		if err != nil {
 			return "", err
@@ -281,8 +324,9 @@ func (s *Script) onMaster(name string, kind Kind, fault FaultKind, what string, 
 	})
 }
 
-// fault injects or clears a fault and records it along with its proof.
-func (s *Script) fault(e Event, what string, act func() (proof string, err error)) {
+// fault injects or clears a fault and records it along with its proof. The function act may add
+// its observations to e.
+func (s *Script) fault(e *Event, what string, act func() (proof string, err error)) {
 	s.do(func() error {
 		proof, err := act()
 		if err != nil {
@@ -292,7 +336,7 @@ func (s *Script) fault(e Event, what string, act func() (proof string, err error
 		if proof != "" {
 			e.Text += ": " + proof
 		}
-		s.recorder.Record(e)
+		s.recorder.Record(*e)
 		return nil
 	})
 }

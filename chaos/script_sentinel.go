@@ -27,26 +27,28 @@ func (s *Script) Isolate(with ...*Client) {
 		clients = append(clients, c.backend)
 	}
 	what := "is partitioned from its replicas, the Sentinels, and all clients but " + strings.Join(names, ", ")
-	s.onGroup(Began, FaultPartition, what, func(g BackendGroup) (string, error) { return g.Isolate(clients) })
+	s.onGroup(began(FaultPartition, "isolate"), what, func(g BackendGroup) (string, error) { return g.Isolate(clients) })
 }
 
 // AwaitFailover waits until the Sentinels have replaced the master.
 func (s *Script) AwaitFailover() {
-	s.onGroup(Began, FaultDataLoss, "is replaced by a replica", BackendGroup.AwaitFailover)
+	s.onGroup(began(FaultDataLoss, "forget"), "is replaced by a replica", BackendGroup.AwaitFailover)
 }
 
 // AwaitRefusal waits until min-replicas-to-write makes the isolated master refuse writes.
 func (s *Script) AwaitRefusal() {
-	s.onGroup(Said, "", "the old master notices that its replicas are gone", BackendGroup.AwaitRefusal)
+	s.onGroup(&Event{Kind: Said}, "the old master notices that its replicas are gone", BackendGroup.AwaitRefusal)
 }
 
 // AwaitReplicas waits until the replicas have resynced from a master that restarted empty.
 func (s *Script) AwaitReplicas() {
-	s.onGroup(Began, FaultDataLoss, "is still the master, and its replicas resync from it", BackendGroup.AwaitReplicas)
+	const what = "is still the master, and its replicas resync from it"
+	s.onGroup(began(FaultDataLoss, "resync"), what, BackendGroup.AwaitReplicas)
 }
 
-func (s *Script) onGroup(kind Kind, fault FaultKind, what string, act func(BackendGroup) (proof string, err error)) {
-	s.fault(Event{Actor: "A", Kind: kind, Fault: fault}, what, func() (string, error) {
+func (s *Script) onGroup(e *Event, what string, act func(BackendGroup) (proof string, err error)) {
+	e.Actor = "A"
+	s.fault(e, what, func() (string, error) {
 		g, err := s.backend.Group()
 		if err != nil {
 			return "", err

@@ -19,7 +19,7 @@ type master struct {
 	name            string
 	backend         *backend
 	replica         *masters.Replica // nil if there is none
-	keys            int64            // number of keys when it was killed
+	keys            int64            // number of keys when it was last killed or restarted
 }
 
 func (m *master) Name() string { return m.name }
@@ -98,8 +98,11 @@ func (m *master) Start() (proof string, err error) {
 	if keeps := m.backend.run.persistence() != masters.NoPersistence; m.keys > 0 && (keys > 0) != keeps {
 		return "", masters.NoEffect("the master had %d keys before and %d after", m.keys, keys)
 	}
+	m.keys = keys
 	return fmt.Sprintf("it has %d keys", keys), nil
 }
+
+func (m *master) StartedEmpty() bool { return m.keys == 0 }
 
 func (m *master) PowerLoss() (proof string, err error) { return m.Master.PowerLoss(m.backend.ctx) }
 func (m *master) Hang() (proof string, err error)      { return m.Pause(m.backend.ctx) }

@@ -111,6 +111,59 @@ func TestTraceEndsAKeyWhenItExpiresOrIsLost(t *testing.T) {
 	assert.Equal(t, want, ends)
 }
 
+func TestTraceNamesTheFaultThatEndsAKey(t *testing.T) {
+	const holderCrashes = "1@50ms:crash "
+	tests := []struct {
+		name, faults string
+		want         chaos.FaultKind
+	}{
+		{name: "an empty restart", faults: holderCrashes + "1@60ms:amnesia,A", want: chaos.FaultDataLoss},
+		{name: "an empty restart after an outage", faults: holderCrashes + "1@60ms:kill,A,20ms", want: chaos.FaultDataLoss},
+		{name: "a jump past the lease", faults: holderCrashes + "1@60ms:clock,A,1s", want: chaos.FaultClock},
+		{name: "a jump that shortens the lease", faults: holderCrashes + "1@60ms:clock,A,100ms", want: chaos.FaultClock},
+		{name: "a restart with the data", faults: holderCrashes + "1@60ms:restart,A"},
+		{name: "a jump back", faults: holderCrashes + "1@60ms:clock,A,-100ms"},
+		{name: "a release before the early expiry", faults: "1@60ms:clock,A,10ms"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			r := mustOpen(t, PlanAddress("redlock/1"+twoClients+tt.faults))
+
+			first := r.Trace.Keys[0]
+			require.Equal(t, "1", first.Client, r.Story)
+			assert.Equal(t, tt.want, first.Fault, r.Story)
+		})
+	}
+}
+
+// In both kinds of run, client 1 is paused before it reads the first reply to its request.
+func TestTraceRecordsAGrantOnlyIfItIsReadTooLate(t *testing.T) {
+	tests := []struct {
+		name, address string
+		want          int
+	}{
+		{name: "a script", address: "#play=pause-in-acquire,redlock,no-guard", want: 1},
+		{name: "a pause past the lease", address: PlanAddress("redlock" + twoClients + "1@2:pause,500ms"), want: 1},
+		{name: "a pause within the lease", address: PlanAddress("redlock" + twoClients + "1@2:pause,20ms"), want: 0},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			r := mustOpen(t, tt.address)
+
+			assert.Len(t, r.Trace.LateGrants, tt.want, r.Story)
+		})
+	}
+}
+
+func TestTraceRecordsAScriptedWriteFromItsSendingToItsArrival(t *testing.T) {
+	r := mustOpen(t, "#play=delayed-write,redlock,no-guard")
+
+	sent := slices.IndexFunc(r.Events, func(e Event) bool { return e.FaultName == "late-write" })
+	arrived := slices.IndexFunc(r.Events, func(e Event) bool { return e.Lost })
+	from, to := r.Events[sent].At, r.Events[arrived].At
+	assert.Contains(t, r.Trace.Packets, sim.Packet{Client: "1", Sent: from, Takes: to - from})
+}
+
 func TestDropLosesPacketsOnlyWhileItLasts(t *testing.T) {
 	const dropFor500ms = "1@1ms:drop,A,500ms" // between client 1 and the only master
 

@@ -17,6 +17,8 @@ func (r *Run) narrate(e Event, inside check.Holders) string {
 	switch {
 	case e.Kind == chaos.Acquired:
 		return subject + " " + r.narrateGrant(e)
+	case e.TooLate:
+		return subject + " checks the elapsed time, sees that its lease has expired, and refuses the grant."
 	case e.Kind == chaos.Denied:
 		return statement(subject, clientError.ReplaceAllString(e.Text, "$1"))
 	case e.Kind == chaos.Expired:
@@ -33,6 +35,8 @@ func (r *Run) narrate(e Event, inside check.Holders) string {
 		return r.narrateRefusal(e)
 	case e.Kind == chaos.Began && e.Fault == chaos.FaultPause && holdsLease(inside, e.Actor):
 		return subject + " is paused, as in a long GC pause. Its lease keeps running."
+	case e.FaultName == "amnesia":
+		return subject + " restarts empty." + r.narrateLostKey(e, inside)
 	case e.Fault != "":
 		what, _, _ := strings.Cut(e.Text, ": ") // drop the evidence that the fault took effect
 		return statement(subject, plainWords.Replace(what)) + r.narrateLostKey(e, inside)
@@ -114,12 +118,9 @@ func (r *Run) narrateRefusal(e Event) string {
 // narrateLostKey returns a sentence naming the holder whose key was removed by the master fault e,
 // or "" if there is none.
 func (r *Run) narrateLostKey(e Event, inside check.Holders) string {
-	// Whether a killed master loses the key depends on how it restarts.
-	if e.Kind == chaos.Began && e.Fault == chaos.FaultKill {
-		return ""
-	}
+	stillDown := e.FaultName == "kill" // whether it loses the key depends on how it restarts
 	for _, k := range r.Trace.Keys {
-		if k.Master == e.Actor && k.To == e.At && holdsLease(inside, k.Client) {
+		if k.Master == e.Actor && k.To == e.At && k.Fault != "" && !stillDown && holdsLease(inside, k.Client) {
 			return fmt.Sprintf(" It no longer has client %s's key.", k.Client)
 		}
 	}

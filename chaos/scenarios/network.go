@@ -17,7 +17,8 @@ var delayedWrite = chaos.Scenario{
 		one.Acquire()
 		one.Read()
 		one.SendWrite()
-		one.Partition(s.Masters()...) // so that even a self-renewing lease expires
+		one.Partition(s.Masters()...)
+		s.Note("the partition keeps client 1 from extending its lease, so even a self-renewing lease expires")
 		one.WaitForLeaseEnd()
 		work(two)
 		one.Heal(s.Masters()...)

@@ -277,7 +277,7 @@ func TestUnguardedBreaksHaveAnOverlapAndALostUpdate(t *testing.T) {
 }
 
 // Only three events describe a fault: its beginning, its end, and the death of a client.
-func TestFaultsHaveAKind(t *testing.T) {
+func TestFaultsHaveAKindAndAName(t *testing.T) {
 	kinds := []chaos.FaultKind{
 		chaos.FaultKill, chaos.FaultPause, chaos.FaultPartition,
 		chaos.FaultPacket, chaos.FaultClock, chaos.FaultDataLoss,
@@ -290,6 +290,7 @@ func TestFaultsHaveAKind(t *testing.T) {
 			switch e.Kind {
 			case chaos.Began, chaos.Ended, chaos.Died:
 				assert.Contains(t, kinds, e.Fault, "event: %v", e)
+				assert.NotEmpty(t, e.FaultName, "event: %v", e)
 			default:
 				assert.NotContains(t, kinds, e.Fault, "event: %v", e)
 			}

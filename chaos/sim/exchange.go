@@ -81,7 +81,7 @@ func (x *exchange) arrive() {
 		}
 	}
 	if t := l.client.world.trace; t != nil && l.master != nil {
-		t.readKeys(l.master, l.client.name)
+		t.readKeys(l.master, l.client.name, "")
 	}
 	if x.over {
 		return
@@ -155,6 +155,9 @@ func (x *exchange) settle() {
 		for i := range batch {
 			c.monitor.Replied(batch[i].Request, batch[i].Reply)
 		}
+	}
+	if t := c.world.trace; t != nil {
+		t.replied(c, batch)
 	}
 	// Settle runs client code, which may cancel a context.
 	c.world.kernel.ran = true

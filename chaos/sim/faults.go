@@ -137,7 +137,7 @@ func (w *World) inject(c *client, index int, before string) {
 		mayMeetLater := i.At > 0 && !other.done && !i.setsClientClock()
 		w.faultApplied = w.faultApplied || other.inside || other.asking || mayMeetLater
 	}
-	e := chaos.Event{Actor: c.name, Kind: chaos.Began, Fault: kind.kind}
+	e := chaos.Event{Actor: c.name, Kind: chaos.Began, Fault: kind.kind, FaultName: kind.name, Amount: i.Amount}
 	if i.Master == "" {
 		e.Text = kind.apply(w, c, nil, i.Amount) + before
 	} else {

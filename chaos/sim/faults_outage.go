@@ -24,6 +24,9 @@ var kills = injection{
 			if m.down && w.kernel.now >= m.upAt {
 				m.start()
 				m.store.Clear()
+				if w.trace != nil { // no event marks the restart
+					w.trace.readKeys(m, "", chaos.FaultDataLoss)
+				}
 			}
 		})
 		return fmt.Sprintf("is killed and restarts empty after %v", d)

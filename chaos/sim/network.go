@@ -129,6 +129,9 @@ func (l *link) take(q transport.Queue) (*exchange, time.Duration) {
 			monitor.Sent(batch[i].Request)
 		}
 	}
+	if t := l.client.world.trace; t != nil {
+		t.sent(l.client, batch)
+	}
 	return x, timeout
 }
 

@@ -162,8 +162,9 @@ func (c *scriptClient) SendWrite(base chaos.Snapshot, value int) (string, error)
 	if c.lease == nil {
 		return "", errNoLock
 	}
-	token := c.lease.hold.Token()
+	token, sentAt := c.lease.hold.Token(), c.world.kernel.now
 	c.sent = func() (chaos.Snapshot, error) {
+		c.world.tracePacket(Packet{Client: c.name, Sent: sentAt, Takes: c.world.kernel.now - sentAt})
 		return c.world.register(0).Write(c.name, token, base, value)
 	}
 	return "", nil

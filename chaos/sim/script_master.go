@@ -47,6 +47,8 @@ func (m scriptMaster) Start() (string, error) {
 	return fmt.Sprintf("it has %d keys", m.store.Len()), nil
 }
 
+func (m scriptMaster) StartedEmpty() bool { return m.store.Len() == 0 }
+
 func (m scriptMaster) PowerLoss() (string, error) {
 	return m.loseKeys(func() {
 		m.restart()

@@ -146,10 +146,11 @@ func (g *group) promote() {
 	w.obstruct(&promoted.host, 0) // clients had to wait for the promotion
 	g.switchClients()
 	w.record(chaos.Event{
-		Actor: old.name,
-		Kind:  chaos.Began,
-		Fault: chaos.FaultDataLoss,
-		Text:  "is replaced by a replica: " + g.String(),
+		Actor:     old.name,
+		Kind:      chaos.Began,
+		Fault:     chaos.FaultDataLoss,
+		FaultName: "forget",
+		Text:      "is replaced by a replica: " + g.String(),
 	})
 }
 

@@ -1,10 +1,12 @@
 package sim
 
 import (
+	"slices"
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/check"
+	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
@@ -15,17 +17,35 @@ type Trace struct {
 	Packets  []Packet              // limited to the first maxPackets
 	Injected map[int]time.Duration // time of each fault, keyed by its index in the plan
 
+	// LateGrants lists the grants that a client read only after their lease had expired. A waiting
+	// client simply retries, so the history does not have them.
+	LateGrants []LateGrant
+
 	runner *Runner
 	owners map[string]string  // maps each lock value to its client
 	last   map[*master][]*Key // keys last seen by readKeys
+	rounds map[*transport.Request]*tracedRound
 }
 
 // A Key records a period during which a master held the lock's key for a client.
 type Key struct {
 	Master, Client string
 	From, To       time.Duration
-	Expires        time.Duration // later than To if the key was deleted or lost
+	Expires        time.Duration   // later than To if the key was deleted or lost
+	Fault          chaos.FaultKind // the fault that removed the key or made it expire early, if any
 	value          string
+}
+
+// A LateGrant is a quorum's grant that its client read after the lease had expired.
+type LateGrant struct {
+	Client string
+	At     time.Duration
+}
+
+// A tracedRound counts the grants for one acquire request, which is sent to all masters.
+type tracedRound struct {
+	start  clock.Reading // on the client's clock
+	grants int
 }
 
 // A Packet is a client's request or the reply to it.
@@ -60,21 +80,26 @@ func (t *Trace) reset() {
 		runner:   &Runner{trace: t},
 		owners:   map[string]string{},
 		last:     map[*master][]*Key{},
+		rounds:   map[*transport.Request]*tracedRound{},
 	}
 }
 
-// observe rereads every master's keys after a fault.
+// observe rereads every master's keys after a fault. It also records the late grant of a client that
+// a script paused after the replies had arrived.
 func (t *Trace) observe(e chaos.Event) {
+	if e.TooLate {
+		t.addLateGrant(LateGrant{e.Actor, e.At})
+	}
 	if e.Fault != "" {
 		for _, m := range t.runner.masters {
-			t.readKeys(m, "")
+			t.readKeys(m, "", e.Fault)
 		}
 	}
 }
 
-// readKeys records changes to m's keys. New values are attributed to sender, the client that made
-// the latest request.
-func (t *Trace) readKeys(m *master, sender string) {
+// readKeys records the changes to m's keys after a request from sender, or after a fault. New values
+// are attributed to sender, and keys that are gone or expire sooner are attributed to the fault.
+func (t *Trace) readKeys(m *master, sender string, fault chaos.FaultKind) {
 	now, before := m.kernel.now, map[string]*Key{}
 	// End every open period now. The second loop reopens those whose key still exists.
 	for _, k := range t.last[m] {
@@ -96,8 +121,49 @@ func (t *Trace) readKeys(m *master, sender string) {
 			k = &Key{Master: m.name, Client: t.owners[h.Value], From: now, value: h.Value}
 			t.Keys = append(t.Keys, k)
 		}
+		delete(before, h.Value)
+		switch expires := now + left; {
+		case expires < k.Expires:
+			k.Fault = fault
+		case expires > k.Expires:
+			k.Fault = ""
+		}
 		k.To, k.Expires = now+left, now+left
 		t.last[m] = append(t.last[m], k)
+	}
+	for _, gone := range before {
+		gone.Fault = fault
+	}
+}
+
+// sent starts counting the grants for the acquire requests in batch.
+func (t *Trace) sent(c *client, batch []transport.Call) {
+	for i := range batch {
+		if r := batch[i].Request; r.Op == transport.OpAcquire && t.rounds[r] == nil {
+			t.rounds[r] = &tracedRound{start: c.clock.Now()}
+		}
+	}
+}
+
+// replied records a [LateGrant] if a reply in batch completes a quorum too late.
+func (t *Trace) replied(c *client, batch []transport.Call) {
+	scheme := c.world.scheme
+	for i := range batch {
+		round, reply := t.rounds[batch[i].Request], batch[i].Reply
+		if round == nil || reply.Err != nil || reply.Status != transport.Done {
+			continue
+		}
+		round.grants++
+		expired := scheme.Validity != nil && c.clock.Now().Since(round.start) >= scheme.Validity(c.TTL)
+		if round.grants == scheme.Quorum() && expired {
+			t.addLateGrant(LateGrant{c.name, c.world.kernel.now})
+		}
+	}
+}
+
+func (t *Trace) addLateGrant(g LateGrant) {
+	if !slices.Contains(t.LateGrants, g) {
+		t.LateGrants = append(t.LateGrants, g)
 	}
 }
 
@@ -122,11 +188,19 @@ func (m *master) holders() (all []transport.Reader) {
 
 // trace records a packet if the run is being traced.
 func (l *link) trace(reply bool, takes time.Duration) {
-	if w := l.client.world; w.trace != nil && len(w.trace.Packets) < maxPackets {
-		p := Packet{Client: l.client.name, Reply: reply, Sent: w.kernel.now, Takes: takes}
-		if l.master != nil {
-			p.Master = l.master.name
-		}
+	w := l.client.world
+	if w.trace == nil {
+		return
+	}
+	p := Packet{Client: l.client.name, Reply: reply, Sent: w.kernel.now, Takes: takes}
+	if l.master != nil {
+		p.Master = l.master.name
+	}
+	w.tracePacket(p)
+}
+
+func (w *World) tracePacket(p Packet) {
+	if w.trace != nil && len(w.trace.Packets) < maxPackets {
 		w.trace.Packets = append(w.trace.Packets, p)
 	}
 }

@@ -24,10 +24,11 @@ func (c *Client) TryAcquire(timeout time.Duration, rate float64, lost func(chaos
 	now := c.Host.Elapsed()
 	if err != nil {
 		return nil, &chaos.Grant{
-			Began:  began,
-			At:     now,
-			Why:    chaos.Reason(err),
-			Quorum: errors.Is(err, redlock.ErrNoQuorum),
+			Began:   began,
+			At:      now,
+			Why:     chaos.Reason(err),
+			Quorum:  errors.Is(err, redlock.ErrNoQuorum),
+			TooLate: errors.Is(err, redlock.ErrExpired),
 		}
 	}
 	// Start the watcher through the clock, so that it also runs in virtual time.
