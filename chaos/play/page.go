@@ -49,8 +49,8 @@ var examples = []struct{ Name, Plan, Hint string }{
 // nil.
 func (e *Engine) Section(cells map[string]string, recorded *odds.Table) (template.HTML, error) {
 	first, err := Open(PlanAddress(examples[0].Plan))
-	scripts := read("plan.js", "engine.js", "timeline.js", "faults.js", "fit.js",
-		"search.js", "steps.js", "play.js", "numbers.js")
+	scripts := read("plan.js", "engine.js", "timeline.js", "notes.js", "faults.js", "scripted.js",
+		"fit.js", "search.js", "steps.js", "play.js", "numbers.js")
 	var b strings.Builder
 	failed := section.Execute(&b, map[string]any{
 		"Examples":  examples,

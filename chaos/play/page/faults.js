@@ -1,13 +1,16 @@
 // Draws the faults on the timeline and lets the reader edit them by pointer, keyboard or form.
 
-// The label and color for each fault that package sim can inject. "#" stands for the client.
+// The label and color for each fault that a plan or a script can inject. "#" stands for the client.
 const kinds = {
   'pause': ['pause', 'pause'], 'hang': ['pause', 'pause'], 'crash': ['crash', 'kill'], 'restart': ['restarts with its data', 'kill'],
   'clock': ['clock', 'clock'], 'client-clock': ['clock', 'clock'], 'slow': ['slow clock', 'clock'],
   'late-write': ['late write', 'packet'], 'late-request': ['late request from #', 'packet'], 'late-reply': ['late reply to #', 'packet'],
   'drop': ['drops packets for #', 'partition'], 'cut': ['partitioned from #', 'partition'],
   'lose-request': ['loses a request from #', 'partition'], 'lose-reply': ['loses a reply to #', 'partition'],
-  'amnesia': ['restarts empty', 'memory'], 'power-loss': ['power loss', 'memory'], 'forget': ['failover', 'memory'], 'evict': ['evicts keys', 'memory'],
+  'amnesia': ['restarts empty', 'memory'], 'power-loss': ['power loss', 'memory'], 'forget': ['fails over', 'memory'], 'evict': ['evicts keys', 'memory'],
+  'kill': ['is down, then restarts empty', 'kill'], 'isolate': ['partitioned from its replicas', 'partition'],
+  'cut-replica': ['replica lags', 'partition'], 'resync': ['replicas copy its empty data', 'memory'], 'drop-key': ['loses the key', 'memory'],
+  'suspend': ['its machine is suspended', 'pause'], 'fail-writes': ['rejects writes', 'partition'], 'counter': ['its token counter is ahead', 'clock'],
 };
 
 // The faults that the reader can add, with the sim fault to inject in a client or master lane.
@@ -24,18 +27,40 @@ let selected = null; // an element of plan.faults
 let drag = null;
 
 const laneOf = (f) => f.master || f.client;
-const kindOf = (f) => kinds[f.kind] ?? [f.kind, f.color ?? 'other'];
+const kindOf = (f) => kinds[f.kind] ?? [f.kind, 'other'];
 const isStep = (f) => f.kind === 'clock' || f.kind === 'client-clock';
 const nameOf = (f) => kindOf(f)[0].replace('#', 'client ' + f.client);
-const labelOf = (f) => nameOf(f) + (f.length && !plan.scenario ? ` ${isStep(f) && f.length > 0 ? '+' : ''}${duration(f.length)}` : '');
+const labelOf = (f) => nameOf(f) + (f.length ? ` ${isStep(f) && f.length > 0 ? '+' : ''}${duration(f.length)}` : '');
 
-// scriptedFaults reconstructs a scenario's faults from its events.
-function scriptedFaults() {
-  return run.Events.flatMap((e, i) => {
-    if (e.kind !== 'began' && e.kind !== 'died') return [];
-    const end = run.Events.slice(i).find((later) => later.kind === 'ended' && later.actor === e.actor && later.fault === e.fault);
-    return {client: e.actor, kind: e.text.split(/:| \(/)[0], color: e.fault, at: e.at, length: end ? end.at - e.at : 0};
+// placeFaults returns the faults to draw, each with its box and label. A plan's fault takes up a
+// whole row, so that it keeps its row while the reader drags it.
+function placeFaults() {
+  if (!plan.scenario) return plan.faults.map((f) => Object.assign(f, {box: boxOf(f), left: 0, right: axis.width}));
+  return scriptedFaults().map((f) => {
+    const box = boxOf(f);
+    return {...f, box, left: Math.min(box.left, box.labelLeft), right: Math.max(box.left + box.width, box.labelLeft + widthOf(box.label))};
   });
+}
+
+// boxOf returns a fault's position, and the longest label that fits inside or beside it.
+function boxOf(f) {
+  const draggable = !plan.scenario, hasGrip = draggable && f.length;
+  // The resize grip extends into the margin.
+  const [least, margin] = !draggable ? [26, 0] : touchLayout.matches ? [36, 34] : [26, 16];
+  const left = Math.min(axis.x(f.at), axis.width - least - margin);
+  const endless = f.endless ?? (isCut(f) && !f.missed), end = endless ? axis.width : axis.x(f.at + Math.abs(f.length));
+  const width = f.length || endless ? clamp(end - left, least, axis.width - left - margin) : least - 10;
+  const after = left + width + (hasGrip && touchLayout.matches ? 32 : 0);
+  const inside = (label) => widthOf(label) + (hasGrip ? 10 : 0) <= width && left;
+  const beside = (label) => after + widthOf(label) <= axis.width ? after : widthOf(label) <= left && left - widthOf(label);
+  const overhanging = (label) => width > least && left + widthOf(label) <= axis.width && left;
+  const labels = f.labels ?? [labelOf(f) + (f.missed ? ' (did not happen)' : '')];
+  for (const label of labels) {
+    const labelLeft = [inside, ...draggable ? [beside] : [overhanging, beside]].map((place) => place(label)).find((x) => x !== false);
+    if (labelLeft !== undefined) return {left, width, label, labelLeft};
+  }
+  const label = labels.at(-1); // it runs over its fault, because it must not leave the picture
+  return {left, width, label, labelLeft: clamp(left, 0, axis.width - widthOf(label))};
 }
 
 // drawFaults reuses the existing elements, because one of them may be focused or being touched.
@@ -45,11 +70,7 @@ function drawFaults(faults) {
   faults.forEach((f, i) => {
     const e = all.children[i] ?? add(all, 'button', {type: 'button', class: 'p-fault', 'aria-describedby': 'p-keys'});
     const text = e.children[0] ?? add(e, 'span'), grip = e.children[1] ?? add(e, 'i', {class: 'p-grip'});
-    const label = labelOf(f) + (f.missed ? ' (did not happen)' : '');
-    // The resize grip extends into the margin.
-    const [least, margin] = touchLayout.matches && !plan.scenario ? [36, 34] : [26, 16];
-    const left = Math.min(axis.x(f.at), axis.width - least - margin);
-    const width = f.length ? clamp(axis.x(f.at + Math.abs(f.length)) - left, least, axis.width - left - margin) : least - 10;
+    const {left, width, label, labelLeft} = f.box;
     e.style.cssText = `left: ${left}px; top: ${f.top}px; width: ${width}px; height: ${faultRow() - 2}px; --fault: var(--${kindOf(f)[1]}, var(--other))`;
     e.fault = f;
     e.dataset.at = f.at;
@@ -57,13 +78,10 @@ function drawFaults(faults) {
     e.ariaLabel = e.title = `${titleOf(laneOf(f))}: ${label}, at ${duration(f.at)}`;
     e.classList.toggle('p-selected', f === selected);
     e.classList.toggle('p-missed', !!f.missed);
-    const after = axis.width - left - width - margin, inside = widthOf(label) + 10 < width || width > Math.max(left, after);
     text.textContent = label;
-    text.className = inside ? '' : widthOf(label) < after || after > left ? 'p-after' : 'p-before';
+    text.style.left = `${labelLeft - left}px`;
+    text.classList.toggle('p-after', labelLeft >= left + width);
     grip.hidden = !f.length || e.disabled;
-    // Shift a long label over its fault if it would otherwise leave the picture.
-    const textLeft = left + text.offsetLeft;
-    text.style.translate = `${clamp(textLeft, 0, axis.width - text.offsetWidth - 2) - textLeft}px`;
     grip.classList.toggle('p-invite', i === 0 && $('start').value === textOf(plan));
   });
   fillForm();

@@ -15,7 +15,7 @@ const endOfRun = () => run.Events.at(-1)?.at ?? 0;
 // prepare converts a run's times to milliseconds.
 function prepare(r) {
   r.Events = (r.Events ?? []).map((e) => ({...e, at: ms(e.at_ns)}));
-  r.keys = (r.Trace.Keys ?? []).map((k) => ({master: k.Master, client: k.Client, from: ms(k.From), to: ms(k.To), expires: ms(k.Expires)}));
+  r.keys = (r.Trace.Keys ?? []).map((k) => ({master: k.Master, client: k.Client, from: ms(k.From), to: ms(k.To), expires: ms(k.Expires), fault: k.Fault}));
   return r;
 }
 
@@ -30,7 +30,7 @@ function newAxis() {
     ticks = Array.from({length: Math.ceil(times[1] / step)}, (_, i) => i * step);
   } else {
     ticks = [...new Set([0, ...run.Events.map((e) => e.at)])];
-    times = [...ticks, last + 400];
+    times = [...ticks, last + (plan.scenario ? 20 : 400)]; // a plan needs room for dragging
     const weights = times.slice(1).map((t, i) => Math.sqrt(Math.min(t - times[i], 1000))), sum = weights.reduce((a, b) => a + b);
     // A scenario has no draggable faults, so its events can be packed closer to fit the frame.
     const gap = plan.scenario ? clamp(room * .7 / weights.length, 7, 34) : 34;
@@ -47,18 +47,41 @@ function newAxis() {
   return {x: (t) => Math.min(x(t), width), time: convert(xs, times), width, ticks};
 }
 
-// newLanes lays out the lanes, giving each fault its own row.
-function newLanes(faults) {
-  const all = new Map();
+// stack gives each item the first row in which it covers no earlier item, and returns the height of
+// all rows. An item has a left and a right edge, and may need several rows.
+function stack(items, top, rowHeight) {
+  let bottom = top;
+  items.forEach((item, i) => {
+    const height = (other) => (other.rows ?? 1) * rowHeight;
+    const covers = (other) => item.left < other.right && other.left < item.right && item.top < other.top + height(other) && other.top < item.top + height(item);
+    for (item.top = top; items.slice(0, i).some(covers);) item.top += rowHeight;
+    bottom = Math.max(bottom, item.top + height(item));
+  });
+  return bottom - top;
+}
+
+// newLanes lays out the lanes. Each has its faults above its line and its notes below it.
+function newLanes(faults, notes) {
+  const all = new Map(), notesOf = (name) => notes.filter((note) => note.lane === name);
   let top = rulerHeight;
   const masters = new Set([...letters(plan.masters), ...faults.map(laneOf).filter(isMaster)]);
   for (const name of [...masters, ...numbers(plan.clients), 'resource']) {
-    const own = faults.filter((f) => laneOf(f) === name);
-    const above = name === '1' ? 22 : 2, rows = own.length * faultRow();
-    own.forEach((f, i) => f.top = top + above + i * faultRow());
-    const height = name === 'resource' ? 70 : isMaster(name) ? Math.max(rows + 20, 28) : above + Math.max(rows, 12) + 32;
-    all.set(name, {name, top, height, y: name === 'resource' ? top + 35 : top + height - (!isMaster(name) ? 19 : rows ? 11 : 14)});
-    top += height;
+    let y = top + 2;
+    if (name === '1') y += 5 + Math.max(stack(notesOf(heading), y + 2, noteRow), noteRow);
+    const faultRows = stack(faults.filter((f) => laneOf(f) === name), y, faultRow());
+    let bottom;
+    if (name === 'resource') {
+      y += 33;
+      bottom = y + 28 + Math.max(stack(notesOf(name), y + 28, noteRow) + 3, 7);
+    } else if (isMaster(name)) {
+      y += faultRows ? faultRows + 7 : 11;
+      bottom = y + 7 + Math.max(stack(notesOf(name), y + 7, noteRow) + 2, faultRows ? 4 : 6);
+    } else {
+      y += Math.max(faultRows, 6) + 13;
+      bottom = y + 13 + Math.max(stack(notesOf(name), y + 13, noteRow) + 2, 6);
+    }
+    all.set(name, {name, top, height: bottom - top, y});
+    top = bottom;
   }
   return all;
 }
@@ -82,35 +105,45 @@ function leaseEnd(stay) {
   return Math.min(...[stay.at, ...keys.map((k) => k.to)].filter(lost));
 }
 
-// hitByMasterFault reports whether a master failed while storing the holder's key, in which case
-// the holder can lose its majority while its lease is still valid.
-const hitByMasterFault = (stay) => run.Events.some((e) => e.kind === 'began' && e.at <= stay.lease &&
-  run.keys.some((k) => k.master === e.actor && k.client === stay.actor && k.to >= stay.at && k.from <= e.at && e.at <= k.to));
+// hitByMasterFault reports whether a holder loses its majority because a fault ended one of its keys,
+// rather than because its lease expired.
+const hitByMasterFault = (stay) => run.keys.some((k) => k.client === stay.actor && k.fault && k.to === stay.lease);
 
-const majority = () => quorumOf(plan) > 1 ? 'majority' : 'key';
-
-// endLabels returns a long and a short label for the time computed by leaseEnd.
-function endLabels(stay) {
-  const happens = stay.lease < stay.to;
-  if (hitByMasterFault(stay)) return [`client ${stay.actor} ${happens ? 'loses' : 'would lose'} its ${majority()}`, `${majority()} lost`];
-  return [`client ${stay.actor}'s lease ${happens ? 'expires' : 'would expire'}`, 'lease expires'];
-}
+// delayOf returns the packet that carried e, if e is a write that the network delayed.
+const delayOf = (e) => (e.op ?? e.kind) === 'wrote' &&
+  run.Trace.Packets?.find((p) => !p.Master && !p.Reply && p.Client === e.actor && p.Sent + p.Takes === e.at_ns && isLate(p));
+const isLate = (packet) => ms(packet.Takes) > 5;
 
 const shape = (tag, kind, attributes, text) => add($('picture'), tag, {class: kind, ...attributes}, text);
 const line = (kind, t1, y1, t2, y2, client = 1) => shape('line', kind, {x1: axis.x(t1), y1, x2: axis.x(t2), y2, style: colorOf(client)});
 const band = (kind, from, to, y, height, client = 1) =>
   shape('rect', kind, {x: axis.x(from), width: Math.max(axis.x(to) - axis.x(from), 1.5), y: y - height / 2, height, rx: 3, style: colorOf(client)});
-const widthOf = (text) => text.length * 6.6 + 12;
+
+// arrow draws a delayed packet's path from its sending to its arrival.
+function arrow(sent, y1, arrives, y2, client) {
+  const x1 = axis.x(sent), x2 = axis.x(arrives), degrees = Math.atan2(y2 - y1, x2 - x1) * 180 / Math.PI;
+  const group = shape('g', 'p-late', {style: colorOf(client), 'data-at': sent});
+  add(group, 'line', {x1, y1, x2, y2});
+  add(group, 'circle', {cx: x1, cy: y1, r: 3.5});
+  add(group, 'path', {d: 'M0 0l-11 -4.5v9z', transform: `translate(${x2} ${y2}) rotate(${degrees})`});
+}
+
+// widthOf returns the width of a label, including its padding. Fonts differ too much for an estimate.
+const padding = 6, ruler = document.createElement('canvas').getContext('2d');
+const widthOf = (text) => ruler.measureText(text).width + 2 * padding;
 
 function draw() {
-  const faults = plan.scenario ? scriptedFaults() : plan.faults;
+  ruler.font = `600 11.5px ${getComputedStyle($('picture')).fontFamily}`;
   if (!drag) axis = newAxis(); // the axis must not shift under the pointer
-  lanes = newLanes(faults);
   stays = spans('acquired', 'left').map((stay) => ({...stay, lease: leaseEnd(stay)}));
+  const faults = placeFaults(), notes = placeNotes(allNotes());
+  lanes = newLanes(faults, notes);
   drawFrame();
   drawMasters();
   drawResource();
+  drawLatePackets();
   drawClients();
+  drawNotes(notes);
   drawFaults(faults);
 }
 
@@ -121,17 +154,18 @@ function drawFrame() {
   const stripes = shape('pattern', '', {id: 'p-stripes', width: 7, height: 7, patternUnits: 'userSpaceOnUse', patternTransform: 'rotate(45)'});
   add(stripes, 'rect', {width: 4, height: 7});
   shape('rect', 'p-ground', {y: clients, width: axis.width, height: resource.top - clients});
-  let free = 0;
+  let free = 0, previous;
   for (const t of axis.ticks) {
-    if (axis.x(t) < free || axis.x(t) > axis.width - 46) continue;
+    if (axis.x(t) < free || axis.x(t) > axis.width - 46 || duration(t) === previous) continue;
     free = axis.x(t) + 56;
+    previous = duration(t);
     line('p-grid', t, 6, t, height);
     shape('text', 'p-time', {x: axis.x(t) + 4, y: 16}, duration(t));
   }
   $('names').replaceChildren();
   for (const lane of lanes.values()) {
     shape('line', 'p-grid', {x2: axis.width, y1: lane.top, y2: lane.top});
-    const name = add($('names'), 'div', {class: isMaster(lane.name) ? 'p-master' : '', style: `top: ${isMaster(lane.name) ? lane.top + lane.height / 2 : lane.y}px; ${+lane.name ? colorOf(lane.name) : ''}`});
+    const name = add($('names'), 'div', {class: isMaster(lane.name) ? 'p-master' : '', style: `top: ${lane.y}px; ${+lane.name ? colorOf(lane.name) : ''}`});
     add(name, 'b', {}, titleOf(lane.name));
     lane.state = add(name, 'small');
   }
@@ -142,7 +176,7 @@ function drawFrame() {
   });
 }
 
-// drawMasters draws the keys, the arrival of each request, and the path of each delayed packet.
+// drawMasters draws the keys, the arrival of each request, and the lost packets.
 function drawMasters() {
   const several = optionOf('scheme', plan.scheme).dataset.several === 'true', height = several ? 15 / plan.clients : 10;
   for (const k of run.keys) {
@@ -150,12 +184,27 @@ function drawMasters() {
     if (lane) band('p-stored', k.from, k.to, lane.y + offset, height, k.client);
   }
   for (const p of run.Trace.Packets ?? []) {
-    const near = lanes.get(p.Client)?.y, far = lanes.get(p.Master || 'resource')?.y, sent = ms(p.Sent), arrives = sent + ms(p.Takes);
-    if (!near || !far) continue;
+    const near = lanes.get(p.Client)?.y, far = lanes.get(p.Master || 'resource')?.y, sent = ms(p.Sent);
+    if (!near || !far || axis.x(sent) > axis.width - padding) continue;
     if (!p.Takes) shape('text', 'p-lost', {x: axis.x(sent), y: far + 5, style: colorOf(p.Client)}, '×');
-    else if (arrives - sent > 5) line('p-late', sent, p.Reply ? far : near, arrives, p.Reply ? near : far, p.Client);
-    else if (p.Master && !p.Reply) shape('circle', 'p-request', {cx: axis.x(arrives), cy: far, r: 2.5, style: colorOf(p.Client)});
+    else if (p.Master && !p.Reply) shape('circle', 'p-request', {cx: axis.x(sent + ms(p.Takes)), cy: far, r: 2.5, style: colorOf(p.Client)});
   }
+}
+
+function drawLatePackets() {
+  for (const p of (run.Trace.Packets ?? []).filter(isLate)) {
+    const client = lanes.get(p.Client), far = p.Master ? lanes.get(p.Master)?.y : lanes.get('resource').top;
+    if (!client || !far) continue;
+    const near = client.y + (p.Master ? -12 : 12); // the edge of the client's bar
+    arrow(ms(p.Sent), p.Reply ? far : near, ms(p.Sent + p.Takes), p.Reply ? near : far, p.Client);
+  }
+}
+
+// stayLabel returns the longest description of a grant that fits into its bar, if any does.
+function stayLabel(stay) {
+  const room = axis.x(Math.min(stay.to, stay.lease)) - axis.x(stay.at);
+  const what = stay.reader ? 'reader' : stay.limit && stay.slot !== -1 ? `slot ${stay.slot ?? 0}` : 'holds the lock';
+  return (stay.token ? [`${what}, token ${stay.token}`, `token ${stay.token}`] : [what]).find((text) => widthOf(text) <= room + padding / 2);
 }
 
 function drawClients() {
@@ -163,29 +212,18 @@ function drawClients() {
     const y = lanes.get(wait.actor)?.y;
     if (y) line('p-waiting', wait.at, y, wait.to, y, wait.actor);
   }
+  for (const grant of (run.Trace.LateGrants ?? []).filter((g) => lanes.has(g.Client))) {
+    shape('path', 'p-declined', {d: `M${axis.x(ms(grant.At)) - 5} ${lanes.get(grant.Client).y - 5}l10 10m0 -10l-10 10`});
+  }
   for (const stay of stays.filter((s) => lanes.has(s.actor))) {
-    const y = lanes.get(stay.actor).y, room = axis.x(Math.min(stay.to, stay.lease)) - axis.x(stay.at);
+    const y = lanes.get(stay.actor).y;
     band('p-holding', stay.at, stay.to, y, 20, stay.actor);
     if (stay.lease < stay.to) band('p-lapsed', stay.lease, stay.to, y, 20, stay.actor);
-    const what = stay.reader ? 'reader' : stay.limit && stay.slot !== -1 ? `slot ${stay.slot ?? 0}` : 'holds the lock';
-    const text = (stay.token ? [`${what}, token ${stay.token}`, `token ${stay.token}`, `${stay.token}`] : [what]).find((t) => widthOf(t) <= room);
-    if (text) shape('text', 'p-token', {x: axis.x(stay.at) + 6, y: y + 4}, text);
-    else if (stay.token && stay === stays.findLast((s) => s.actor === stay.actor)) {
-      shape('text', 'p-note', {x: axis.x(stay.to) + 6, y: y + 4, style: colorOf(stay.actor)}, `token ${stay.token}`);
-    }
+    // A bare number is enough in a crowded run, because a note names the client's last token in full.
+    const fitsNumber = stay.token && widthOf(`${stay.token}`) <= axis.x(Math.min(stay.to, stay.lease)) - axis.x(stay.at);
+    const text = stayLabel(stay) ?? (fitsNumber && `${stay.token}`);
+    if (text) shape('text', 'p-token', {x: axis.x(stay.at) + padding, y: y + 4}, text);
   }
-  for (const e of run.Events.filter((e) => e.kind === 'mailed')) {
-    shape('text', 'p-note', {x: axis.x(e.at), y: lanes.get(e.actor).y - 13, style: colorOf(e.actor)}, `✉ email ${e.value}`);
-  }
-  const top = lanes.get('1').top, clash = run.Events.find((e) => e.clash);
-  const stay = stays.find((s) => s.lease < s.to) ?? stays[0], x = stay?.lease > stay?.at ? axis.x(stay.lease) : Infinity;
-  if (x < axis.width && lanes.has(stay.actor) && (stay.lease < stay.to || !clash)) {
-    line('p-lease', stay.lease, rulerHeight, stay.lease, lanes.get(stay.actor).y + 16, stay.actor);
-    const text = endLabels(stay).find((t) => widthOf(t) < x);
-    shape('text', 'p-note', {x: x - 5, y: top + 15, 'text-anchor': 'end', style: colorOf(stay.actor)}, text);
-  }
-  const text = !clash?.limit ? 'two holders' : clash.slot === -1 ? 'too many holders' : `two holders of slot ${clash.slot ?? 0}`;
-  if (clash) shape('text', 'p-note', {x: Math.min(axis.x(clash.at) + 5, axis.width - widthOf(text)), y: top + 15, style: '--client: var(--bad)'}, text);
 }
 
 // drawResource draws reads above the resource's line and writes below it, shifting labels so that
@@ -204,7 +242,8 @@ function drawResource() {
     free = axis.width;
     for (const {e, text, width, x: wanted} of labels.reverse()) {
       const x = free = Math.min(wanted, free - width - 3), at = axis.x(e.at), style = colorOf(e.actor);
-      shape('path', 'p-wire', {d: `M${at} ${lanes.get(e.actor).y}V${y - 18}L${clamp(at, x + 8, x + width - 8)} ${y - 10}`, style, 'data-at': e.at});
+      const from = delayOf(e) ? lanes.get('resource').top : lanes.get(e.actor).y; // a late write has its arrow
+      shape('path', 'p-wire', {d: `M${at} ${from}V${y - 18}L${clamp(at, x + 8, x + width - 8)} ${y - 10}`, style, 'data-at': e.at});
       const label = shape('g', `p-op ${e.damage ? 'p-damage' : e.op ? 'p-refused' : ''}`, {style, 'data-at': e.at});
       add(label, 'rect', {x, y: y - 10, width, height: 20, rx: 10});
       add(label, 'text', {x: x + width / 2, y: y + 4}, text);

@@ -1,0 +1,173 @@
+// The notes that point out what decides a run, such as an expired lease or the reason for a refusal.
+// They come from the fields of the events and of the trace, so they also explain the reader's own
+// faults.
+//
+// A note has a lane, a time, and one or more texts, longest first. It extends to one side of that
+// time, and may have a dashed line that leads from the masters down to a client.
+
+const noteRow = 15;
+const heading = 'heading'; // the rows above the first client, which serve as a lane for notes
+
+const majority = () => quorumOf(plan) > 1 ? 'majority' : 'key';
+const inColorOf = (client) => ({style: colorOf(client)});
+const bad = {style: '--client: var(--bad)'}, good = {style: '--client: var(--good)'};
+
+// A long run repeats itself, so most functions below explain only the first occurrence.
+function allNotes() {
+  const aboutTheLock = [leaseNote(), ...lateGrantNotes(), clashNote(), ...keyNotes(), denialNote(), ...tokenNotes()];
+  const aboutTheWork = [lateWriteNote(), ...mailNotes(), refusalNote(), lostUpdateNote()];
+  return [...aboutTheLock, ...aboutTheWork].filter(Boolean);
+}
+
+// leaseNote marks where a holder loses the lock. If none does, it shows the reader of a plan how far
+// to stretch a fault.
+function leaseNote() {
+  const overrun = stays.find((s) => s.lease < s.to), hints = !plan.scenario && !run.Events.some((e) => e.clash) && !lateGrant();
+  const stay = overrun ?? (hints ? stays[0] : null);
+  if (!stay || stay.lease <= stay.at || axis.x(stay.lease) >= axis.width) return null;
+  const texts = hitByMasterFault(stay)
+    ? [`client ${stay.actor} ${overrun ? 'loses' : 'would lose'} its ${majority()}`, `${majority()} lost`]
+    : [`client ${stay.actor}'s lease ${overrun ? 'expires' : 'would expire'}`, 'lease expires'];
+  return {lane: heading, at: stay.lease, side: 'before', texts, lineTo: stay.actor, ...inColorOf(stay.actor)};
+}
+
+// lateGrant returns the first grant that a client read after its lease had expired. A lock without
+// the elapsed-time check accepts such a grant.
+function lateGrant() {
+  const accepted = stays.find((s) => s.lease <= s.at && keysExpiredWhileWaiting(s.actor, s.at).length);
+  const [refused] = run.Trace.LateGrants ?? [];
+  return accepted ? {client: accepted.actor, at: accepted.at} : refused && {client: refused.Client, at: ms(refused.At), refused: true};
+}
+
+function keysExpiredWhileWaiting(client, at) {
+  const asked = run.Events.findLast((e) => e.kind === 'asked' && e.actor === client && e.at < at);
+  return run.keys.filter((k) => k.client === client && k.from >= asked?.at && k.to <= at && k.to === k.expires);
+}
+
+function lateGrantNotes() {
+  const grant = lateGrant();
+  if (!grant) return [];
+  const {client, at} = grant, expiries = keysExpiredWhileWaiting(client, at).map((k) => k.to);
+  const expire = expiries.length > 1 ? 'keys expire' : 'key expires';
+  const text = grant.refused ? 'checks the elapsed time, and refuses the late grant' : 'accepts the grant, although it has expired';
+  return [
+    expiries.length && {lane: heading, at: Math.max(...expiries), side: 'before', texts: [`client ${client}'s ${expire}`, expire], lineTo: client, ...inColorOf(client)},
+    {lane: client, at, texts: [text], ...grant.refused ? good : bad},
+  ];
+}
+
+function denialNote() {
+  const denial = run.Events.find((e) => e.kind === 'denied' && !e.too_late);
+  return denial && {lane: denial.actor, at: denial.at, texts: ['does not get the lock'], ...inColorOf(denial.actor)};
+}
+
+function clashNote() {
+  const clash = run.Events.find((e) => e.clash);
+  if (!clash) return null;
+  const text = !clash.limit ? 'two holders' : clash.slot === -1 ? 'too many holders' : `two holders of slot ${clash.slot ?? 0}`;
+  return {lane: heading, at: clash.at, side: 'after', texts: [text], ...bad};
+}
+
+// keyNotes explains, for each master, the first key that a fault ended.
+function keyNotes() {
+  return letters(plan.masters).map((master) => {
+    const key = run.keys.find((k) => k.master === master && k.fault && k.to <= endOfRun());
+    if (!key) return null;
+    const failover = run.Events.some((e) => e.actor === master && e.at === key.to && e.fault_name === 'forget');
+    const its = `client ${key.client}'s key`, hasTokens = stays.some((stay) => stay.token);
+    let texts = [`${its} is lost`];
+    if (key.fault === 'clock') texts = [`${its} expires early`];
+    else if (failover && hasTokens) texts = [`${its} and token are lost`, 'key and token are lost'];
+    return {lane: master, at: key.to, texts, ...inColorOf(key.client)};
+  });
+}
+
+function lateWriteNote() {
+  const write = run.Events.find((e) => delayOf(e));
+  if (!write) return null;
+  const at = ms(delayOf(write).Sent), sends = `sends write ${write.value ?? 0}`;
+  const inTime = stays.some((s) => s.actor === write.actor && s.at <= at && at < Math.min(s.lease, s.to));
+  const texts = inTime ? [`${sends} within its lease`, `${sends} in time`, 'sent in time'] : [sends];
+  return {lane: write.actor, at, side: 'before', texts, ...inColorOf(write.actor)};
+}
+
+// repeatedToken returns the first two grants that should have had different tokens, but did not.
+function repeatedToken() {
+  for (const [i, second] of stays.entries()) {
+    const first = stays.slice(0, i).find((s) => s.token && s.token === second.token && s.slot === second.slot && !(s.reader && second.reader));
+    if (first) return {first, second};
+  }
+}
+
+// tokenNotes points out a repeated token, and names each client's last token if its bar is too short
+// for that.
+function tokenNotes() {
+  const {first, second} = repeatedToken() ?? {};
+  const unlabeled = (stay) => stay.token && !stayLabel(stay) && stay === stays.findLast((s) => s.actor === stay.actor);
+  return stays.map((stay) => {
+    const note = {lane: stay.actor, at: stay.at, side: 'within', ...inColorOf(stay.actor)}, token = `token ${stay.token}`;
+    if (stay === second) return {...note, texts: [`${token} again, like client ${first.actor}`, `${token} again`], ...bad};
+    return unlabeled(stay) && {...note, texts: [token]};
+  });
+}
+
+const mailNotes = () => run.Events.filter((e) => e.kind === 'mailed').map((e) => ({lane: e.actor, at: e.at, texts: [`✉ email ${e.value}`], ...inColorOf(e.actor)}));
+
+const comparesTokens = () => plan.guard === 'writes' || plan.guard === 'reads+writes';
+
+// acceptedBefore returns the reads and writes on e's slot that the database had accepted before e.
+const acceptedBefore = (e) => run.Events.slice(0, run.Events.indexOf(e)).filter((earlier) => ['read', 'wrote'].includes(earlier.kind) && earlier.slot === e.slot);
+
+function refusalNote() {
+  const refusal = run.Events.find((e) => e.kind === 'refused');
+  if (!refusal) return null;
+  let text = {cas: 'the value has changed since its read', mark: 'another client has read since'}[plan.guard];
+  if (comparesTokens()) {
+    const checked = acceptedBefore(refusal).filter((e) => e.kind === 'wrote' || plan.guard === 'reads+writes');
+    const largest = Math.max(0, ...checked.map((e) => e.token ?? 0));
+    text = refusal.token < largest && `token ${refusal.token} is smaller than ${largest}`;
+  }
+  return text && {lane: 'resource', at: refusal.at, texts: [text], ...good};
+}
+
+function lostUpdateNote() {
+  const write = run.Events.find((e) => e.lost), overwritten = write && acceptedBefore(write).findLast((e) => e.kind === 'wrote');
+  if (!overwritten) return null;
+  const equalTokens = comparesTokens() && write.token && write.token === overwritten.token;
+  const text = `overwrites client ${overwritten.actor}'s write${equalTokens ? ', because the guard accepts an equal token' : ''}`;
+  return {lane: 'resource', at: write.at, texts: [text], ...bad};
+}
+
+// placeNotes chooses each note's text and horizontal position, and breaks it into lines that fit
+// the frame.
+function placeNotes(notes) {
+  const frame = Math.min(axis.width, Math.max($('scroll').clientWidth, 200));
+  return notes.map((note) => {
+    const x = axis.x(note.at), room = {before: x, after: axis.width - x, within: axis.width - x}[note.side] ?? frame;
+    const lines = wrap(note.texts.find((text) => widthOf(text) <= room) ?? note.texts.at(-1), frame);
+    const width = Math.max(...lines.map(widthOf));
+    const wanted = {before: x - width, after: x, within: x - padding}[note.side] ?? x - width / 2;
+    const left = clamp(wanted, 0, axis.width - width);
+    return {...note, lines, left, right: left + width, rows: lines.length};
+  });
+}
+
+function wrap(text, room) {
+  const lines = [];
+  for (const word of text.split(' ')) {
+    const longer = `${lines.at(-1)} ${word}`;
+    if (lines.length && widthOf(longer) <= room) lines[lines.length - 1] = longer;
+    else lines.push(word);
+  }
+  return lines;
+}
+
+function drawNotes(notes) {
+  for (const note of notes.filter((n) => n.top)) {
+    if (lanes.has(note.lineTo)) line('p-lease', note.at, rulerHeight, note.at, lanes.get(note.lineTo).y + 10, note.lineTo);
+    note.lines.forEach((text, i) => {
+      const attributes = {x: (note.left + note.right) / 2, y: note.top + 11 + i * noteRow, style: note.style, 'data-at': note.at};
+      shape('text', 'p-note', attributes, text);
+    });
+  }
+}

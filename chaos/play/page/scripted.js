@@ -1,0 +1,67 @@
+// Turns a scenario's events into the same kind of faults that a plan has, so that both are drawn
+// alike. It reads the events' fields, and never their text.
+
+// These faults last to the end of the run, unless an event ends them.
+const lasting = ['pause', 'suspend', 'hang', 'kill', 'cut', 'cut-replica', 'isolate', 'fail-writes', 'slow', 'late-write'];
+
+const peersOf = (e) => e.peers?.split(', ') ?? [];
+
+// ends reports whether a later event of the same actor ends the fault that e began.
+function ends(later, e) {
+  if (later.kind === 'ended') return later.fault === e.fault && peersOf(e).every((master) => peersOf(later).includes(master));
+  if (isStep({kind: e.fault_name})) return later.fault_name === e.fault_name && later.amount_ns === -e.amount_ns;
+  return e.fault_name === 'cut-replica' && later.fault_name === 'forget';
+}
+
+function scriptedFaults() {
+  const corrections = new Set(); // a clock jump that corrects another one is not a fault of its own
+  return run.Events.flatMap((e, i) => {
+    if (e.kind !== 'began' && e.kind !== 'died' || corrections.has(e)) return [];
+    const end = run.Events.slice(i + 1).find((later) => later.actor === e.actor && ends(later, e));
+    if (e.fault === 'clock') corrections.add(end);
+    const f = {client: e.actor, kind: e.fault_name, at: e.at, length: end ? end.at - e.at : 0, endless: !end && lasting.includes(e.fault_name)};
+    return {...f, labels: scriptedLabels(e, end) ?? [nameOf(f)]};
+  });
+}
+
+// scriptedLabels returns labels for the fault that e began, longest first, or undefined if the
+// fault's name says it all.
+function scriptedLabels(e, end) {
+  const during = (t) => e.at <= t && t <= (end?.at ?? Infinity);
+  switch (e.fault_name) {
+    case 'pause': {
+      const acquiring = spans('asked', 'acquired', 'denied').some((wait) => wait.actor === e.actor && wait.at <= e.at && e.at < wait.to);
+      return acquiring ? ['is paused before it reads the replies', 'is paused while acquiring'] : ['is paused'];
+    }
+    case 'forget':
+      return ['fails over to its replica', 'fails over'];
+    case 'late-write':
+      return ['the network delays its write', 'write delayed'];
+    case 'lose-reply':
+      return [`loses a reply from ${e.peers}`];
+    case 'cut':
+      return partitionLabels(e);
+    case 'kill': {
+      const restart = end && kinds[end.fault_name][0];
+      if (!restart) return ['is down'];
+      return [`${end.at > e.at ? 'is down, then' : 'crashes and'} ${restart}`, restart];
+    }
+    case 'clock':
+    case 'client-clock': {
+      const amount = `${Math.abs(ms(e.amount_ns)) / 1000} s`, ahead = e.amount_ns > 0;
+      if (!end) return [`its clock jumps ${amount} ${ahead ? 'ahead' : 'back'}`, `clock jumps ${ahead ? '+' : '-'}${amount}`];
+      const wrong = `clock ${amount} ${ahead ? 'ahead' : 'behind'}`;
+      const raisesTokens = ahead && repeatedToken() && stays.some((stay) => during(stay.at));
+      return raisesTokens ? [`${wrong}, so tokens run ahead`, wrong] : [wrong];
+    }
+  }
+}
+
+// partitionLabels says which masters a client cannot reach, and what follows from that.
+function partitionLabels(e) {
+  const reachable = letters(plan.masters).filter((master) => !peersOf(e).includes(master));
+  const from = `partitioned from ${reachable.length ? e.peers : plan.masters > 1 ? 'all masters' : 'the master'}`;
+  const holds = stays.some((stay) => stay.actor === e.actor && stay.at <= e.at && e.at < stay.to);
+  if (holds && reachable.length < quorumOf(plan)) return [`${from}, so it cannot extend its lease`, 'partitioned: cannot extend its lease', 'partitioned: cannot extend'];
+  return reachable.length ? [`${from}, so it reaches only ${reachable.join(', ')}`, from] : [from];
+}

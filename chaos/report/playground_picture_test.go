@@ -1,0 +1,188 @@
+//go:build (playground || full) && !race
+
+package report
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/chromedp/chromedp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorumlock/quorumlock/chaos/internal/overview"
+	"github.com/quorumlock/quorumlock/chaos/play"
+	"github.com/quorumlock/quorumlock/chaos/scenarios"
+)
+
+// The playground's picture must explain a run without the sentences around it.
+
+// pictureLabels selects every label in the picture.
+const pictureLabels = "#p-picture text:not(.p-lost), .p-fault span"
+
+// ownFaults returns the address of a plan in which two clients work once each, for 300 ms.
+func ownFaults(guard, faults string) string {
+	return play.PlanAddress(fmt.Sprintf("redlock any %s counter 2x1x300ms 138 waits %s", guard, faults))
+}
+
+const shareOnlyMasterC = " 1@1:cut,D 1@1:cut,E 2@1:cut,A 2@1:cut,B"
+
+// decidedRuns lists runs with the labels that explain them, and with labels that would be wrong.
+var decidedRuns = []struct {
+	name, address string
+	want, not     []string
+}{
+	{
+		name: "a pause", address: "#play=gc-pause,redlock,no-guard",
+		want: []string{"is paused", "client 1's lease expires", "overwrites client 2's write"},
+	},
+	{
+		name: "a pause with fencing", address: "#play=gc-pause,redlock,reads+writes",
+		want: []string{"token 1 is smaller than 2"},
+	},
+	{
+		name: "a pause with optimistic locking", address: "#play=gc-pause,redlock,cas",
+		want: []string{"the value has changed"}, not: []string{"smaller"},
+	},
+	{
+		name: "a late write", address: "#play=delayed-write,redlock,no-guard",
+		want: []string{"sends write 1", "so it cannot extend its lease"},
+	},
+	{
+		name: "a pause while acquiring", address: "#play=pause-in-acquire,redlock,no-guard",
+		want: []string{"client 1's keys expire", "refuses the late grant"}, not: []string{"would expire"},
+	},
+	{
+		name: "a pause while acquiring a plain SET NX lock", address: "#play=pause-in-acquire,single,no-guard",
+		want: []string{"client 1's key expires", "accepts the grant"}, not: []string{"refuses"},
+	},
+	{
+		name: "a clock jump", address: "#play=clock-jump,redlock,no-guard",
+		want: []string{"partitioned from D, E", "its clock jumps 8 s ahead", "client 1's key expires early"},
+	},
+	{
+		name: "data loss", address: "#play=crash-no-persistence,redlock-one,no-guard",
+		want: []string{"restarts empty", "client 1's key is lost"},
+	},
+	{
+		name: "a restart without data loss", address: "#play=crash-aof,redlock,no-guard",
+		want: []string{"restarts with its data"}, not: []string{"empty", "is lost"},
+	},
+	{
+		name: "a wrong clock, then data loss", address: "#play=failover-after-wrong-clock,redlock,reads+writes",
+		want: []string{"clock 400 s ahead", "fails over", "key and token are lost", "token 2 again", "an equal token"},
+	},
+	{
+		name: "an outage", address: "#play=server-down,redlock-one,no-guard",
+		want: []string{"is down", "does not get the lock"},
+	},
+	{
+		name: "the reader's late write", address: ownFaults("writes", "1@write:late-write,600ms"),
+		want: []string{"sends write 1", "token 1 is smaller than 2"},
+	},
+	{
+		name: "the reader's pause while acquiring", address: ownFaults("no-guard", "1@2:pause,500ms"),
+		want: []string{"client 1's keys expire", "refuses the late grant"},
+	},
+	{
+		name: "the reader's clock jump", address: ownFaults("no-guard", "1@40ms:clock,C,250ms"+shareOnlyMasterC),
+		want: []string{"client 1's key expires early", "client 1 loses its majority"},
+	},
+	{
+		name: "the reader's empty restart", address: ownFaults("no-guard", "1@40ms:amnesia,C"+shareOnlyMasterC),
+		want: []string{"restarts empty", "client 1's key is lost"},
+	},
+}
+
+func TestPageDrawsWhatDecidesARunWithoutReadingItsText(t *testing.T) {
+	p := openPlayground(t, desktopWidth, SavePlayground)
+	p.preferMotion("reduce")
+	p.run(`window.parse = JSON.parse, JSON.parse = (json) => parse(json, (key, value) => key === 'text' ? '' : value)`)
+
+	for _, run := range decidedRuns {
+		p.open(run.address)
+
+		labels := fmt.Sprint(evaluate[[]string](t, p.tab, mapOver(pictureLabels, `e => e.textContent`)))
+		for _, text := range run.want {
+			assert.Contains(t, labels, text, run.name)
+		}
+		for _, text := range run.not {
+			assert.NotContains(t, labels, text, run.name)
+		}
+	}
+}
+
+func TestPageDrawsALateWriteFromWithinTheLease(t *testing.T) {
+	p := openPlayground(t, desktopWidth, SavePlayground)
+
+	for _, address := range []string{"#play=delayed-write,redlock,no-guard", ownFaults("no-guard", "1@write:late-write,600ms")} {
+		p.open(address)
+
+		arrow, expiry := p.boxOf(t, ".p-late line"), p.center(".p-lease").X
+		assert.Less(t, arrow.Left, expiry, "the write must leave before the lease expires: %s", address)
+		assert.Greater(t, arrow.Left+arrow.Width, expiry, "the write must arrive after the lease expires: %s", address)
+	}
+}
+
+func TestPageDrawsAPartitionForAsLongAsItLasts(t *testing.T) {
+	p := openPlayground(t, desktopWidth, SavePlayground)
+
+	for _, address := range []string{"#play=clock-jump,redlock,no-guard", ownFaults("no-guard", "1@40ms:amnesia,C"+shareOnlyMasterC)} {
+		p.open(address)
+
+		partition := p.boxOf(t, `.p-fault[title*=partitioned]`)
+		assert.Greater(t, partition.Left+partition.Width, p.center(".p-damage").X, address)
+	}
+}
+
+func TestPageCoversNoLabelWithAnother(t *testing.T) {
+	var addresses []string
+	for _, row := range overview.Rows() {
+		for _, column := range overview.Columns() {
+			addresses = append(addresses, fmt.Sprintf("#play=%s,%s,%s", row.Scenario, column.Scheme, column.Guard))
+		}
+	}
+	for _, scenario := range scenarios.All() {
+		addresses = append(addresses, fmt.Sprintf("#play=%s,redlock,writes", scenario.Name))
+	}
+	for _, run := range decidedRuns {
+		addresses = append(addresses, run.address)
+	}
+	p := openPlayground(t, desktopWidth, SavePlayground)
+	p.preferMotion("reduce")
+
+	for _, width := range []int64{desktopWidth, smallPhoneWidth} {
+		p.do(t, chromedp.EmulateViewport(width, tallWindowHeight))
+		for _, address := range addresses {
+			p.open(address)
+
+			assert.Empty(t, p.coveredLabels(), "%s at %d px", address, width)
+		}
+	}
+}
+
+// open shows the run at an address, and waits until it is drawn.
+func (p player) open(address string) {
+	p.Helper()
+	want, err := play.Open(address)
+	require.NoError(p.T, err)
+
+	p.run(callOn("#p-story", `e => e.textContent = ''`)) // two runs may have the same story
+	p.goTo("")
+	p.goTo(address)
+	p.awaitText("story", want.Story)
+}
+
+// coveredLabels lists the pairs of labels whose letters overlap. A box is taller than its letters,
+// so two boxes may share 2 px.
+func (p player) coveredLabels() []string {
+	return evaluate[[]string](p.T, p.tab, fmt.Sprintf(`(() => {
+		const labels = [...document.querySelectorAll(%q)].map((e) => {
+			const letters = document.createRange();
+			letters.selectNodeContents(e);
+			return {text: e.textContent, box: letters.getBoundingClientRect()};
+		});
+		const overlap = (a, b) => a.left < b.right && b.left < a.right && a.top + 2 < b.bottom && b.top + 2 < a.bottom;
+		return labels.flatMap((a, i) => labels.slice(0, i).filter((b) => overlap(a.box, b.box)).map((b) => a.text + ' | ' + b.text));
+	})()`, pictureLabels))
+}
