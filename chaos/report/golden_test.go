@@ -24,7 +24,7 @@ type example struct {
 var examples = []example{
 	{
 		name:    "complete",
-		reports: []string{"terminal.txt", "odds.txt", "results.md", "tables.md", "page.txt", "timeline.svg"},
+		reports: []string{"terminal.txt", "odds.txt", "results.md", "tables.md", "page.txt", "timeline.svg", "timeline-fencing.svg"},
 		run:     completeRun,
 	},
 	{name: "answered", reports: []string{"terminal.txt", "results.md"}, run: answeredRun},
@@ -179,6 +179,10 @@ func reportWriters(t *testing.T, r Results, stories []Story) map[string]func(io.
 		"claims.md":    r.Claims,
 		"matrix.md":    r.Matrix,
 		"timeline.svg": func(w io.Writer) error { return Picture(w, stories) },
+		"timeline-fencing.svg": func(w io.Writer) error {
+			_, err := io.WriteString(w, fencedPicture(t, stories))
+			return err
+		},
 		"page.txt": func(w io.Writer) error {
 			_, err := io.WriteString(w, visibleText(t, r, stories))
 			return err

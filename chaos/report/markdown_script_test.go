@@ -33,6 +33,7 @@ func makeResults(t *testing.T, r Results, properties string) (read func(page str
 		".ci/properties":              "#!/bin/sh\n" + properties,
 		"out/chaos":                   "#!/bin/sh\ncat out/report.md",
 		"out/report.md":               render(t, r.Markdown),
+		"out/timeline-fencing.svg":    "the twin",
 		"out/comparison/results.json": `[{"scheme": "etcd"}, {"scheme": "zookeeper"}]`,
 
 		// The script rewrites these pages.
@@ -79,8 +80,9 @@ func TestMakeResultsCopiesTheWholeOverviewIntoTheREADME(t *testing.T) {
 			read, err := makeResults(t, tt.run, passingProperties)
 			require.NoError(t, err)
 
-			want := readmeTop + "\n" + tt.run.overviewMarkdown() + "\n" + readmeBottom
+			want := readmeTop + "\n" + tt.run.overviewMarkdown() + "\n" + picturesMarkdown + "\n\n" + readmeBottom
 			assert.Equal(t, want, read("README.md"))
+			assert.Equal(t, "the twin", read("docs/results/timeline-fencing.svg"))
 		})
 	}
 }

@@ -4,6 +4,9 @@ import (
 	"bytes"
 	"encoding/xml"
 	"io"
+	"os"
+	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -28,4 +31,70 @@ func TestPictureRefusesARunWithoutALostUpdate(t *testing.T) {
 	err := Picture(io.Discard, []Story{{Key: pictured, Events: fencedPause()}})
 
 	assert.Error(t, err, "the picture would claim a lost update")
+}
+
+// fencedStory returns h as the run that SaveFencedPicture draws.
+func fencedStory(h chaos.History) []Story {
+	key := pictured
+	key.Guard = chaos.GuardReadsWrites
+	return []Story{{Key: key, Events: h}}
+}
+
+// fencedPicture returns the file that SaveFencedPicture writes.
+func fencedPicture(t *testing.T, stories []Story) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "picture.svg")
+	require.NoError(t, SaveFencedPicture(path, stories))
+	svg, err := os.ReadFile(path)
+	require.NoError(t, err)
+	return string(svg)
+}
+
+func TestSaveFencedPictureExplainsTheRefusalWithShortTokens(t *testing.T) {
+	const realisticToken = 1796042077114000 // a Unix time in microseconds
+	h := fencedPause()
+	for i, e := range h {
+		h[i].Text = "" // the picture must not need it
+		if e.Token != 0 {
+			h[i].Token += realisticToken
+		}
+	}
+
+	svg := fencedPicture(t, fencedStory(h))
+
+	require.NoError(t, xml.Unmarshal([]byte(svg), new(struct{})))
+	assertContainsAll(t, svg, "gets the lock, token 1<", "read 0, token 2<", "token 1 is smaller than 2<")
+}
+
+func TestSaveFencedPictureRemovesTheOldFileIfTheRunDoesNotShowFencing(t *testing.T) {
+	withRefusal := func(change func(*chaos.Event)) []Story {
+		h := fencedPause()
+		change(&h[slices.IndexFunc(h, func(e chaos.Event) bool { return e.Kind == chaos.Refused })])
+		return fencedStory(h)
+	}
+	tests := []struct {
+		name    string
+		stories []Story
+	}{
+		{name: "no run"},
+		{name: "another guard", stories: []Story{{Key: pictured, Events: fencedPause()}}},
+		{name: "no refusal", stories: fencedStory(unfencedPause())},
+		{name: "a refused read", stories: withRefusal(func(e *chaos.Event) { e.Op = chaos.Read })},
+		{name: "the token is not smaller", stories: withRefusal(func(e *chaos.Event) { e.Token++ })},
+		{
+			name:    "a lost update after the refusal",
+			stories: fencedStory(append(fencedPause(), chaos.Event{Actor: "1", Kind: chaos.Wrote, Lost: true})),
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			path := filepath.Join(t.TempDir(), "picture.svg")
+			require.NoError(t, os.WriteFile(path, []byte("of an earlier run"), 0o644))
+
+			require.NoError(t, SaveFencedPicture(path, tt.stories))
+
+			assert.NoFileExists(t, path)
+			assert.NoError(t, SaveFencedPicture(path, tt.stories), "without an old file")
+		})
+	}
 }

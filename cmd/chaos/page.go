@@ -20,6 +20,7 @@ import (
 const (
 	resultsFile = "results.json"
 	pageFile    = "report.html"
+	pictureFile = "timeline-fencing.svg"
 
 	// interimPageFile shows the table while the run is in progress, so that the previous report
 	// survives until the run finishes.
@@ -29,10 +30,13 @@ const (
 	comparisonFolder = "comparison" // results of a comparison with all other locks
 )
 
-// saveResults writes a run's machine-readable files to folder.
+// saveResults writes a run's machine-readable files and its picture to folder.
 func saveResults(folder string, r report.Results, stories []report.Story) error {
 	path := filepath.Join(folder, resultsFile)
-	return errors.Join(r.Save(path), report.SaveStories(storiesPath(path), stories))
+	return errors.Join(
+		r.Save(path),
+		report.SaveStories(storiesPath(path), stories),
+		report.SaveFencedPicture(filepath.Join(folder, pictureFile), stories))
 }
 
 // saveReport writes the HTML report to path, then compiles the playground, which takes a minute the
