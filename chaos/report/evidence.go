@@ -13,9 +13,9 @@ func (r Results) plainLockFailures() string {
 		return r.liveCell(scenario, plainLock, guard).corrupted() && r.liveCell(scenario, oneMaster, guard).held()
 	}
 	causes := sentences(
-		textIf(worse("pause-in-acquire", chaos.NoGuard),
+		textIf(worse(pauseInAcquire, chaos.NoGuard),
 			"It lost an update after a pause while acquiring, because it does not check the elapsed time."),
 		textIf(worse("crash-no-persistence", chaos.GuardReadsWrites),
 			"It lost an update despite fencing after an empty restart, because its tokens come from a counter (INCR) that restarts from zero."))
-	return textIf(causes != "", "A plain SET NX lock on one Redis did worse than this project's client on one server. "+causes)
+	return textIf(causes != "", "A plain SET NX lock did worse than quorumlock on one server. "+causes)
 }

@@ -66,9 +66,9 @@ func TestPageHasTheTableOnItsFirstScreen(t *testing.T) {
 		width, height int64
 		mustFit       string // a CSS selector
 	}{
-		{name: "small phone", width: 360, height: 740, mustFit: ".overview"},
-		{name: "phone", width: phoneWidth, height: windowHeight, mustFit: ".overview"},
-		{name: "laptop", width: 1366, height: 768, mustFit: ".overview, .opening ol"}, // the advice too
+		{name: "small phone", width: 360, height: 740, mustFit: ".overview table"},
+		{name: "phone", width: phoneWidth, height: windowHeight, mustFit: ".overview table"},
+		{name: "laptop", width: 1366, height: 768, mustFit: ".overview table, .opening ol"}, // the advice too
 	}
 	for _, screen := range screens {
 		t.Run(screen.name, func(t *testing.T) {
