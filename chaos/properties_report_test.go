@@ -162,22 +162,31 @@ func requireEnoughRelevant(t *testing.T, relevant, cases int, what string) {
 }
 
 // rowFormat lays out the columns of the table of results: property, faults, evidence and bias.
-const rowFormat = "   %-43s  %-37s  %-14s  %s\n"
+const rowFormat = "   %-*s  %-37s  %-14s  %s\n"
+
+// claimWidth is the width of the first column. A longer property gets a line of its own.
+const claimWidth = 43
 
 // printHeader prints the table's header before its first row.
 var printHeader = sync.OnceFunc(func() {
 	fmt.Println("More properties, tested only in the simulation. A biased generator steers some of its cases toward a rare state.")
-	fmt.Printf(rowFormat, "PROPERTY", "FAULTS", "EVIDENCE", "BIASED TOWARD")
+	fmt.Printf(rowFormat, claimWidth, "PROPERTY", "FAULTS", "EVIDENCE", "BIASED TOWARD")
 })
 
 // printRow adds a property to the table of results.
 func printRow(claim, faults, result, bias string) {
 	printHeader()
-	fmt.Printf(rowFormat, claim, faults, result, bias)
-	if bias != notBiased {
-		result += "; biased toward " + bias
+	label := claim
+	if len(claim) > claimWidth {
+		note("%s", claim)
+		label = ""
 	}
-	summary.add(evidence{property: claim, faults: faults, simulated: result})
+	fmt.Printf(rowFormat, claimWidth, label, faults, result, bias)
+	row := evidence{property: claim, faults: faults, simulated: result}
+	if bias != notBiased {
+		row.bias = bias
+	}
+	summary.add(row)
 }
 
 // These phrases fill the table's columns for evidence and bias.

@@ -28,7 +28,11 @@ type evidence struct {
 	property, faults string
 	simulated        string
 	onServers        string // "" if the property was only simulated
+	bias             string // the rare state that the generator favors, if any
 }
+
+const aboutBias = `"Biased toward" means that the generator steers some of its cases toward that rare state, ` +
+	"which purely random faults would seldom reach.\n"
 
 var summary runSummary
 
@@ -55,10 +59,15 @@ func (s *runSummary) markdown(runs []run) string {
 	var text strings.Builder
 	fmt.Fprintf(&text, "| property | faults | in the simulation | on %s |\n", cmp.Or(serverKindsOf(runs...), "servers"))
 	text.WriteString("| --- | --- | --- | --- |\n")
+	legend := ""
 	for _, e := range s.rows {
+		if e.bias != "" {
+			e.simulated += "; biased toward " + e.bias
+			legend = aboutBias
+		}
 		fmt.Fprintf(&text, "| %s | %s | %s | %s |\n", e.property, e.faults, e.simulated, cmp.Or(e.onServers, "–"))
 	}
-	for _, paragraph := range []string{retrySummary(runs), s.story} {
+	for _, paragraph := range []string{legend, retrySummary(runs), s.story} {
 		if paragraph != "" {
 			text.WriteString("\n" + paragraph)
 		}
@@ -97,4 +106,15 @@ rapid found and shrank this example, which was then confirmed on miniredis:
 An update is lost.
 `
 	assert.Equal(t, want, got)
+}
+
+func TestSummaryExplainsBiasOnce(t *testing.T) {
+	var s runSummary
+	s.add(evidence{property: "First", simulated: allOf(10), bias: "long pauses"})
+	s.add(evidence{property: "Second", simulated: allOf(20), bias: "repeated tokens"})
+
+	got := s.markdown(nil)
+
+	assert.Contains(t, got, "| all 10 cases; biased toward long pauses |")
+	assert.Equal(t, 1, strings.Count(got, aboutBias), got)
 }
