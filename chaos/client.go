@@ -50,8 +50,32 @@ func (c *Client) TryAcquire() { c.TryAcquireFor(0) }
 // TryAcquireFor is like [Client.TryAcquire] but keeps trying until the timeout elapses. With a
 // positive timeout, the step fails if the client has to discard a grant because it expired on the
 // way.
+//
+// If the scenario expects the lock to break, the step also fails if too few masters reply. A slow
+// master can otherwise make the lock look safe, because an attempt that times out may keep the
+// client out, or use up the token that the scenario was about to repeat.
 func (c *Client) TryAcquireFor(timeout time.Duration) {
-	c.acquire(timeout, func(*Grant) error { return nil })
+	if !c.script.needsReplies {
+		c.acquire(timeout, func(*Grant) error { return nil })
+		return
+	}
+	request := func() (*Grant, error) { return c.requestUnlessSlow(timeout) }
+	c.acquireWith(request, timeout, func(grant *Grant) error {
+		if grant.Quorum {
+			return fmt.Errorf("the masters were too slow for client %s: %s", c.name, grant.Why)
+		}
+		return nil
+	})
+}
+
+// requestUnlessSlow is like [BackendClient.Acquire], but does not retry if too few masters reply to
+// the first attempt. That attempt is a separate call, because a waiting lock hides its retries.
+func (c *Client) requestUnlessSlow(timeout time.Duration) (*Grant, error) {
+	first, err := c.backend.Acquire(0, "")
+	if err != nil || first.Granted || first.Quorum || timeout == 0 {
+		return first, err
+	}
+	return c.backend.Acquire(timeout, "")
 }
 
 // AcquireOrGiveUp tries to acquire the lock for up to [MaxWait] leases and reports whether it
@@ -69,9 +93,14 @@ func (c *Client) AcquireOrGiveUp() (granted bool) {
 // acquire runs a step that requests the lock, records the result and passes it to the function
 // then.
 func (c *Client) acquire(timeout time.Duration, then func(*Grant) error) {
+	c.acquireWith(func() (*Grant, error) { return c.backend.Acquire(timeout, "") }, timeout, then)
+}
+
+// acquireWith is like acquire, but calls request instead of the backend.
+func (c *Client) acquireWith(request func() (*Grant, error), timeout time.Duration, then func(*Grant) error) {
 	c.script.do(func() error {
 		c.record(Event{Kind: Asked})
-		grant, err := c.backend.Acquire(timeout, "")
+		grant, err := request()
 		if err != nil {
 			return err
 		}

@@ -30,6 +30,7 @@ type Script struct {
 	aborted         bool // the lock misbehaved, so further steps would show nothing
 	hadSilentMaster bool // a master has been hung or a client partitioned
 	extends         bool // the lock is a program that has extended a lease
+	needsReplies    bool // see Client.TryAcquireFor
 
 	// State for notePromise.
 	down         map[string]bool // masters that are dead or hung
@@ -53,6 +54,9 @@ func NewScript(backend Backend, recorder *Recorder, scenario Scenario, scheme Sc
 		extends:  scheme.Extends,
 		down:     map[string]bool{},
 	}
+	// A lock with a rejoin delay reports a missing quorum on purpose after a restart.
+	hasRejoinDelay := scheme.MinUptime != nil
+	s.needsReplies = scenario.Expect[scheme.Name][guard] == Breaks && !hasRejoinDelay
 	for i := range scheme.Masters {
 		s.masters = append(s.masters, string(rune('A'+i)))
 	}

@@ -514,3 +514,27 @@ func firstEvent(t *testing.T, history chaos.History, client string, kind chaos.K
 	require.NotEqual(t, -1, i, "client %s has no event %q:\n%v", client, kind, history)
 	return history[i]
 }
+
+// A scenario that expects a break is inconclusive if a slow master may have prevented it. A lock
+// that prevents the break by itself must still hold.
+func TestScenariosThatExpectABreakHoldIfTheLockSurvives(t *testing.T) {
+	tests := []struct {
+		name, scenario, scheme string
+	}{
+		{name: "a second shared master refuses", scenario: "crash-after-wrong-clock", scheme: "redlock-six"},
+		{name: "the empty master does not vote", scenario: "crash-after-wrong-clock", scheme: "redlock-rejoin"},
+		{name: "the replica is outvoted", scenario: "failover-after-wrong-clock", scheme: "redlock-four-of-five"},
+		{name: "the token does not repeat", scenario: "crash-no-persistence", scheme: "redlock-one"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			scenario := scenarioNamed(t, tt.scenario)
+			scenario.Expect = map[string]chaos.Expectation{tt.scheme: chaos.Everywhere(chaos.Breaks)}
+
+			history, verdict, err := sim.Play(scenario, schemeNamed(t, tt.scheme), chaos.GuardReadsWrites, nil)
+
+			require.NoError(t, err, "history:\n%v", history)
+			assert.Equal(t, chaos.Holds, verdict.Outcome, "history:\n%v", history)
+		})
+	}
+}

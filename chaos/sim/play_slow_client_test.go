@@ -28,6 +28,9 @@ func TestPlayReportsNoWrongOutcomeBecauseAClientIsSlow(t *testing.T) {
 			{delay: scenario.TTL * 3 / 2},  // past the lease
 			{roundTrip: timeout / 4},       // well within the master timeout
 			{roundTrip: timeout * 3 / 4},   // close to the master timeout
+
+			{roundTrip: timeout * 3 / 2, lasts: scenario.TTL}, // many attempts time out
+			{roundTrip: timeout * 3 / 2, lasts: timeout},      // only the first attempt times out
 		}
 		for name := range scenario.Expect {
 			for _, guard := range scenario.Guards(name) {
@@ -81,6 +84,7 @@ func (c retryingClient) Continue() (*chaos.Grant, error) {
 type slowdown struct {
 	delay     time.Duration // before one call
 	roundTrip time.Duration // to the masters, from that call on
+	lasts     time.Duration // how long the round trip stays slow; 0 means to the end
 }
 
 // assertNoSlowCallMisleads runs a scenario once for each call of its clients, with the slowdown at
@@ -100,7 +104,7 @@ func assertNoSlowCallMisleads(
 			return
 		}
 		assert.Contains(t, []chaos.Outcome{want, chaos.Inconclusive}, verdict.Outcome,
-			"call %d, delay %v, round trip %v:\n%v", call, slow.delay, slow.roundTrip, history)
+			"call %d, delay %v, round trip %v for %v:\n%v", call, slow.delay, slow.roundTrip, slow.lasts, history)
 	}
 }
 
@@ -126,6 +130,9 @@ func (b *slowClientBackend) beginCall(c chaos.BackendClient) {
 		oneWay := b.slow.roundTrip / 2
 		_, err := c.Delay(oneWay, masters...)
 		assert.NoError(b.t, err)
+		if b.slow.lasts > 0 {
+			b.world.kernel.spawn(&b.observer, b.slow.lasts, func() { c.Delay(0, masters...) })
+		}
 	}
 }
 
