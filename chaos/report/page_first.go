@@ -4,8 +4,9 @@ package report
 // the cells of the overview table. The page shows that table and its conclusions. It omits the
 // advice and the rulings on claims, which depend on the remaining runs.
 func SaveFirstHTML(path string, r Results, stories []Story) error {
-	const inProgress = "The run is still in progress, and only this table is complete. When the run finishes, open report.html in the same folder, " +
-		"which has all runs and the playground. This page will then be deleted."
+	// The page outlives an interrupted run, so the note must be true then, too.
+	const inProgress = "This page was written early in the run, when only this table was complete. If the run finishes, " +
+		"report.html in the same folder replaces this page, and has all runs and the playground."
 	// Mark a copy as partial, so that newPage omits everything that needs a complete run.
 	partial := r
 	partial.Meta.Partial = inProgress

@@ -23,7 +23,8 @@ const (
 	pictureFile = "timeline-fencing.svg"
 
 	// interimPageFile shows the table while the run is in progress, so that the previous report
-	// survives until the run finishes.
+	// survives until the run finishes. A partial report has no table, so only a complete run
+	// deletes this page.
 	interimPageFile = "report-so-far.html"
 
 	partialFolder    = "partial"    // results of an incomplete run

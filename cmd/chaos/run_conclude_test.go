@@ -186,3 +186,34 @@ func TestConcludeKeepsTheLogsOfUnexpectedResultsAcrossRuns(t *testing.T) {
 		})
 	}
 }
+
+// The interim page may be the only one with the table, even if an earlier run wrote it.
+func TestConcludeDeletesTheInterimPageOnlyAfterACompleteRun(t *testing.T) {
+	tests := []struct {
+		name, partial string
+		stopErr       error
+		wantKept      bool
+	}{
+		{name: "complete"},
+		{name: "restricted", partial: "it is a test", wantKept: true},
+		{name: "interrupted", partial: "it is a test", stopErr: context.Canceled, wantKept: true},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			flags := runFlags{out: t.TempDir()}
+			page := filepath.Join(flags.out, interimPageFile)
+			require.NoError(t, os.WriteFile(page, []byte("the table"), 0o644))
+			record := recordOf(heldCell)
+			record.Meta.Partial = tt.partial
+
+			err := conclude(t.Context(), io.Discard, record, onePlannedRun, flags, tt.stopErr)
+
+			require.ErrorIs(t, err, tt.stopErr)
+			if tt.wantKept {
+				assert.FileExists(t, page)
+			} else {
+				assert.NoFileExists(t, page)
+			}
+		})
+	}
+}

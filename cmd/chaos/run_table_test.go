@@ -4,10 +4,8 @@ package main
 
 import (
 	"context"
-	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -39,7 +37,7 @@ func TestRunShowsTheTableFirstAndKeepsItAfterAnInterrupt(t *testing.T) {
 	filesAtInterrupt := map[string]string{}
 
 	snapshotAndInterrupt := writerFunc(func(p []byte) (int, error) {
-		if strings.Contains(string(p), interimPageFile) {
+		if ctx.Err() == nil && strings.Contains(string(p), interimPageFile) {
 			firstScreen = printed.String()
 			for _, name := range append(earlier, interimPageFile) {
 				data, err := os.ReadFile(filepath.Join(out, name))
@@ -61,12 +59,12 @@ func TestRunShowsTheTableFirstAndKeepsItAfterAnInterrupt(t *testing.T) {
 		}
 	})
 
-	t.Run("a partial report replaces the interim page", func(t *testing.T) {
-		_, err := os.Stat(filepath.Join(out, interimPageFile))
-		require.ErrorIs(t, err, fs.ErrNotExist)
+	t.Run("the table survives, and the last lines say where", func(t *testing.T) {
+		tablePage, partialPage := filepath.Join(out, interimPageFile), filepath.Join(out, partialFolder, pageFile)
+		lines := strings.Split(strings.TrimSpace(printed.String()), "\n")
 
-		partialPage := filepath.Join(out, partialFolder, pageFile)
-		assert.Regexp(t, regexp.QuoteMeta(partialPage)+`\n$`, printed.String())
+		assertContainsAll(t, strings.Join(lines[len(lines)-2:], "\n"), tablePage, partialPage)
+		assert.Contains(t, readFile(t, tablePage), "Is an update lost?")
 		assert.NotEmpty(t, readFile(t, partialPage))
 	})
 
@@ -87,7 +85,7 @@ func TestRunShowsTheTableFirstAndKeepsItAfterAnInterrupt(t *testing.T) {
 	t.Run("the interim page has the table but no conclusion", func(t *testing.T) {
 		page := filesAtInterrupt[interimPageFile]
 
-		assertContainsAll(t, page, "The run is still in progress", "Redlock or one Redis?", "<table")
+		assertContainsAll(t, page, "only this table was complete", "Redlock or one Redis?", "<table")
 		assert.NotContains(t, page, "Who was right?")
 		assert.NotContains(t, page, "reload this page")
 	})
