@@ -126,7 +126,14 @@ func inWords(result string) string {
 // A legend explains the results of grid.needs.
 type legend []term
 
-const legendTitle = "The harness tried several checks at the resource. Each cell shows the weakest one that was enough:"
+// legendTitle introduces the legend. A partial run cannot call a guard the weakest, because the
+// guards do not run in order: the summary table's runs come first, and skip "writes".
+func (r Results) legendTitle() string {
+	if r.Meta.Partial != "" {
+		return "This run is partial. If a cell names a guard, that guard was enough, but a weaker one may be enough too:"
+	}
+	return "The harness tried several checks at the resource. Each cell shows the weakest one that was enough:"
+}
 
 // legendOf returns the terms that occur in the cells.
 func legendOf(cells []string) legend {
@@ -139,11 +146,11 @@ func legendOf(cells []string) legend {
 }
 
 // lines returns the legend for a terminal.
-func (l legend) lines() []string {
+func (l legend) lines(title string) []string {
 	if len(l) == 0 {
 		return nil
 	}
-	lines := []string{legendTitle}
+	lines := []string{title}
 	for _, t := range l {
 		lines = append(lines, fmt.Sprintf("  %-14s%s", t.text, t.meaning))
 	}
@@ -159,7 +166,7 @@ func (l legend) items() (lines []string) {
 }
 
 // markdownWithLegend formats a table of grid.needs results, preceded by its legend.
-func markdownWithLegend(table [][]string) string {
+func (r Results) markdownWithLegend(table [][]string) string {
 	used := legendOf(slices.Concat(table[1:]...))
-	return legendTitle + "\n\n" + bullets(used.items()) + "\n" + markdown(table)
+	return r.legendTitle() + "\n\n" + bullets(used.items()) + "\n" + markdown(table)
 }

@@ -249,3 +249,19 @@ func singleRunCell(world, fault, lock string, guard chaos.Guard, verdict chaos.O
 	}
 	return c
 }
+
+// The summary table's runs skip the guard "writes", so a run that is interrupted after the table does
+// not know whether that guard would have been enough.
+func TestInterruptedRunCallsNoGuardTheWeakest(t *testing.T) {
+	builtIn, _ := completeRun()
+	for name, r := range map[string]Results{"built-in locks": builtIn, "comparison": comparisonRun()} {
+		t.Run(name, func(t *testing.T) {
+			r.Meta.Partial = "the run was interrupted"
+			r.Cells = slices.DeleteFunc(r.Cells, func(c Cell) bool { return c.Guard == chaos.GuardWrites })
+
+			text := textOfEveryOutput(t, r)
+
+			assert.NotContains(t, text, "weakest")
+		})
+	}
+}
