@@ -4,6 +4,7 @@ package external
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -61,4 +62,16 @@ func TestLockCallsTreatAnEmptyErrorAsAFailure(t *testing.T) {
 	assert.Zero(t, held.Remaining(), "Remaining cannot return an error, so it must report no time left")
 	assert.ErrorContains(t, held.Extend(t.Context()), `empty "error" field`)
 	assert.ErrorContains(t, held.Release(t.Context()), `empty "error" field`)
+}
+
+// A program whose reply is stuck in its output buffer looks like one that hangs.
+func TestDoSuggestsFlushingIfThereIsNoReply(t *testing.T) {
+	p, err := start(`sh -c 'while read request; do :; done'`, time.Millisecond)
+	require.NoError(t, err)
+	defer p.stdin.Close()
+
+	_, err = p.do(request{Do: "open"})
+
+	require.ErrorIs(t, err, chaos.ErrNoReply)
+	assert.ErrorContains(t, err, "flushes its standard output")
 }
