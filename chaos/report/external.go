@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/quorumlock/quorumlock/chaos"
@@ -128,15 +129,31 @@ func (r Results) findings() (f findings) {
 		f.add("Every tested lock on "+system+" broke", onSystem[system])
 	}
 	f.add("Some locks broke", someLocks)
-	f.Locks = [][]string{{"lock", "servers", "broke in", "must check"}}
+	f.Locks = [][]string{{"lock", "servers", "scenarios", "passed", "broke", "no result", "what was enough"}}
 	for _, l := range r.Locks {
-		broke, check := g.worst(l.Name)
-		f.Locks = append(f.Locks, []string{l.Name, r.servers(l.Name), broke.String(), check})
+		f.Locks = append(f.Locks, r.lockSummary(g, l.Name))
 	}
 	if len(r.systems()) > 1 && !r.partial() {
 		f.Note = fewerScenarios
 	}
 	return f
+}
+
+// lockSummary returns a lock's row in findings.Locks. Each of the lock's scenarios counts once, by
+// its result without a guard, so that the columns add up.
+func (r Results) lockSummary(g grid, lock string) []string {
+	all := 0
+	for _, fault := range g.mainFaults() {
+		if len(g.at(fault, lock)) > 0 {
+			all++
+		}
+	}
+	t, check := g.worst(lock)
+	return []string{
+		lock, r.servers(lock),
+		strconv.Itoa(all), strconv.Itoa(t.reached - t.broke), strconv.Itoa(t.broke), strconv.Itoa(all - t.reached),
+		check,
+	}
 }
 
 // broken returns the external locks that broke in s, grouped by symptom. The locks in buggy have a
@@ -221,7 +238,8 @@ func (r Results) formatFindings() (lines []string) {
 		}
 	}
 	for _, row := range f.Locks {
-		lines = append(lines, fmt.Sprintf("  %-19s%-14s%-10s%s", row[0], row[1], row[2], row[3]))
+		counts := fmt.Sprintf("  %-19s%-14s%-11s%-8s%-7s%-11s", row[0], row[1], row[2], row[3], row[4], row[5])
+		lines = append(lines, hanging(counts, row[6])...)
 	}
 	if f.Note != "" {
 		lines = append(lines, hanging("  ", f.Note)...)

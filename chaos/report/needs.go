@@ -11,7 +11,7 @@ import (
 
 // The values that grid.needs can return besides a guard name. See terms for their meanings.
 const (
-	needsNothing  = "nothing"
+	holdsAlone    = "holds alone"
 	holdsGuarded  = "holds"
 	breaksAlone   = "breaks alone"
 	breaksGuarded = "breaks"
@@ -49,7 +49,7 @@ func weakestCheck(cells []Cell) string {
 	case first > 0:
 		return string(cells[first].Guard)
 	case cells[0].Guard == chaos.NoGuard:
-		return needsNothing
+		return holdsAlone
 	}
 	return holdsGuarded
 }
@@ -71,9 +71,9 @@ func (g grid) worst(scheme string) (broke tally, check string) {
 		}
 	}
 	for _, t := range []struct{ text, meaning string }{
-		{breaksGuarded, "no tested check helped"},
+		{breaksGuarded, "no tested guard prevented it"},
 		{mixed, "mixed results"},
-		{breaksAlone, "checks " + notTried},
+		{breaksAlone, "guards " + notTried},
 		{holdsGuarded, "the lock alone " + notTried},
 		{undecided, "inconclusive"},
 	} {
@@ -84,7 +84,7 @@ func (g grid) worst(scheme string) (broke tally, check string) {
 		}
 	}
 	if len(parts) == 0 && broke.reached > 0 {
-		return broke, "nothing in these scenarios"
+		return broke, "the lock alone, in these scenarios"
 	}
 	return broke, cmp.Or(strings.Join(parts, "; "), notTried)
 }
@@ -97,7 +97,7 @@ type term struct{ text, meaning, words, tone string }
 const dash = "–"
 
 var terms = legend{
-	{needsNothing, "the lock was enough", "passed without a guard", "good"},
+	{holdsAlone, "the lock was enough", "passed without a guard", "good"},
 	{"writes", "a token check on each write", "broke; passed with fenced writes", "odd"},
 	{"reads+writes", "a token check on each read and write", "broke; passed with fenced reads and writes", "odd"},
 	{"cas", "a check that the data is unchanged since the client read it (compare-and-set, without a token)", "broke; passed with optimistic locking", "odd"},

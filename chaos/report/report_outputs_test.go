@@ -271,7 +271,7 @@ func TestNeedsReturnsTheWeakestSufficientGuard(t *testing.T) {
 		verdicts outcomes // for no-guard, writes, reads+writes and cas
 		want     string
 	}{
-		{name: "the lock is enough", verdicts: outcomes{holds, holds, holds, holds}, want: "nothing"},
+		{name: "the lock is enough", verdicts: outcomes{holds, holds, holds, holds}, want: "holds alone"},
 		{name: "fenced writes help", verdicts: outcomes{breaks, holds, holds, holds}, want: "writes"},
 		{name: "reads need fencing too", verdicts: outcomes{breaks, breaks, holds, holds}, want: "reads+writes"},
 		{name: "only optimistic locking helps", verdicts: outcomes{breaks, breaks, breaks, holds}, want: "cas"},

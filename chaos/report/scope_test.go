@@ -30,7 +30,7 @@ func TestMatrixClaimsOnlyWhatRan(t *testing.T) {
 }
 
 // justifies reports whether r's cells justify the word that the matrix shows for c's fault and scheme.
-// The word answers the question "Which guard does this lock need?", so "nothing" is the best result.
+// The word answers the question "Which guard does this lock need?", so "holds alone" is the best result.
 func justifies(r Results, c Cell, word string) bool {
 	has := func(p cellPattern) bool {
 		p.fault, p.scheme = c.Fault, c.Scheme
@@ -41,7 +41,7 @@ func justifies(r Results, c Cell, word string) bool {
 	switch word {
 	case "":
 		return false // c ran, so the matrix must show a result
-	case "nothing":
+	case "holds alone":
 		return has(cellPattern{guard: chaos.NoGuard, verdict: chaos.Holds}) && all(chaos.Holds)
 	case "holds":
 		return !has(cellPattern{guard: chaos.NoGuard}) && all(chaos.Holds)
@@ -73,7 +73,7 @@ func TestWorstSaysThatALockNeedsNothingOnlyIfItHeldWithoutAGuard(t *testing.T) {
 
 		unguarded, needed := r.grid(Live).worst("mine")
 
-		if strings.HasPrefix(needed, "nothing") {
+		if strings.HasPrefix(needed, "the lock alone, ") {
 			require.Zero(t, unguarded.broke, "seed %d: a lock that broke needs a guard", seed)
 			require.True(t, hasCell(r, heldAlone), "seed %d: the lock never held without a guard", seed)
 		}
@@ -102,7 +102,7 @@ func TestOutputsClaimOnlyWhatRan(t *testing.T) {
 		"broke with each check": {
 			{guarded: true, verdict: chaos.Breaks},
 		},
-		"no tested check helped": {
+		"no tested guard prevented it": {
 			{scheme: "mine", guarded: true, verdict: chaos.Breaks},
 		},
 		"Every tested lock broke": {

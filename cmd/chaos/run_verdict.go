@@ -37,7 +37,7 @@ func endWithVerdict(w io.Writer, lockFlags []string, results report.Results, err
 	case stopped:
 		verdicts = []string{"NO VERDICT: the run stopped before your lock was tested."}
 	default:
-		verdicts = []string{"FAILED: your lock showed a bug before the first scenario."}
+		verdicts = []string{"FAILED: the harness found a bug in your lock before the first scenario."}
 	}
 	line := strings.Join(verdicts, " ")
 	if stopped { // main prints the error last, so append the verdict to it
@@ -51,7 +51,7 @@ func endWithVerdict(w io.Writer, lockFlags []string, results report.Results, err
 // run in which it was required to, and there was at least one such run. If the harness stopped
 // early or a machine stall made a run inconclusive, a lock that has not failed gets no verdict.
 func verdictOn(lock string, cells []report.Cell, stopped bool) string {
-	var held, broken, undecided, notRun []string
+	var held, broken, undecided []string
 	for _, c := range cells {
 		if c.Scheme != lock {
 			continue
@@ -63,24 +63,39 @@ func verdictOn(lock string, cells []report.Cell, stopped bool) string {
 			undecided = append(undecided, c.Fault)
 		case c.Expected == chaos.Holds:
 			held = append(held, c.Fault)
-		case c.Verdict == chaos.Inconclusive && c.Guard == chaos.NoGuard:
-			notRun = append(notRun, c.Fault)
 		}
 	}
 	switch {
 	case len(broken) > 0:
-		return fmt.Sprintf("FAILED: lock %s showed a bug in %s.", lock, nameOrCount(broken))
+		return fmt.Sprintf("FAILED: %s found a bug in lock %s.", nameOrCount(broken), lock)
 	case stopped:
 		return fmt.Sprintf("NO VERDICT: the run stopped before lock %s was fully tested.", lock)
 	case len(undecided) > 0:
 		return fmt.Sprintf("NO VERDICT: lock %s was inconclusive in %s.", lock, nameOrCount(undecided))
 	case len(held) == 0:
 		return fmt.Sprintf("NO VERDICT: lock %s was not tested in any scenario that could reveal a bug.", lock)
-	case len(notRun) > 0:
-		return fmt.Sprintf("PASSED: lock %s showed no bugs in %s. It could not run %s.",
-			lock, nameOrCount(held), nameOrCount(notRun))
 	}
-	return fmt.Sprintf("PASSED: lock %s showed no bugs in %s.", lock, nameOrCount(held))
+	return fmt.Sprintf("PASSED: lock %s showed no bugs. %s", lock, countScenarios(lock, cells))
+}
+
+// countScenarios returns a sentence that accounts for every scenario of a lock that showed no bugs.
+// Like the report's table of locks, it counts each scenario by its result without a guard.
+func countScenarios(lock string, cells []report.Cell) string {
+	all, byVerdict := 0, map[chaos.Outcome]int{}
+	for _, c := range cells {
+		if c.Scheme == lock && c.Guard == chaos.NoGuard {
+			all++
+			byVerdict[c.Verdict]++
+		}
+	}
+	text := fmt.Sprintf("Scenarios: %d of %d passed", byVerdict[chaos.Holds], all)
+	if n := byVerdict[chaos.Breaks]; n > 0 {
+		text += fmt.Sprintf(", %d broke where a correct lock may break too", n)
+	}
+	if n := byVerdict[chaos.Inconclusive]; n > 0 {
+		text += fmt.Sprintf(", %d had no result", n)
+	}
+	return text + "."
 }
 
 // nameOrCount lists up to two scenarios by name. Beyond that it returns a count, to keep the

@@ -35,6 +35,9 @@ func TestEndWithVerdictPassesOnlyALockWhoseRequiredRunsHeld(t *testing.T) {
 	paused := mine(report.Cell{Fault: "gc-pause", Expected: chaos.Unknown, Verdict: chaos.Breaks})
 	crashed := mine(report.Cell{Fault: "lease-end", Expected: chaos.Holds, Verdict: chaos.Inconclusive})
 	impossible := mine(report.Cell{Fault: "extend-race", Expected: chaos.Inconclusive, Verdict: chaos.Inconclusive})
+	heldAnyway := mine(report.Cell{Fault: "failover", Expected: chaos.Unknown, Verdict: chaos.Holds})
+	guarded := paused
+	guarded.Guard, guarded.Verdict = chaos.GuardCAS, chaos.Holds
 	busy := crashed
 	busy.Busy = true
 	otherLockBroke := broke
@@ -49,36 +52,41 @@ func TestEndWithVerdictPassesOnlyALockWhoseRequiredRunsHeld(t *testing.T) {
 		{
 			name:    "only an excusable break",
 			results: resultsOf(held, held, held, paused),
-			want:    "PASSED: lock mine showed no bugs in 3 scenarios.",
+			want:    "PASSED: lock mine showed no bugs. Scenarios: 3 of 4 passed, 1 broke where a correct lock may break too.",
 		},
 		{
 			name:    "impossible scenario",
 			results: resultsOf(held, impossible),
-			want:    "PASSED: lock mine showed no bugs in take-turns. It could not run extend-race.",
+			want:    "PASSED: lock mine showed no bugs. Scenarios: 1 of 2 passed, 1 had no result.",
+		},
+		{
+			name:    "each scenario counts once, even if it is not required",
+			results: resultsOf(held, heldAnyway, paused, guarded),
+			want:    "PASSED: lock mine showed no bugs. Scenarios: 2 of 3 passed, 1 broke where a correct lock may break too.",
 		},
 		{
 			name:    "another lock breaks",
 			results: resultsOf(held, otherLockBroke),
 			runErr:  status(unexpected),
-			want:    "PASSED: lock mine showed no bugs in take-turns.",
+			want:    "PASSED: lock mine showed no bugs. Scenarios: 1 of 1 passed.",
 		},
 		{
 			name:    "bug outranks an inconclusive run",
 			results: resultsOf(held, broke, crashed),
 			runErr:  status(unexpected),
-			want:    "FAILED: lock mine showed a bug in cleanup.",
+			want:    "FAILED: cleanup found a bug in lock mine.",
 		},
 		{
 			name:    "bug before an interrupt",
 			results: resultsOf(broke),
 			runErr:  context.Canceled,
-			want:    "FAILED: lock mine showed a bug in cleanup.",
+			want:    "FAILED: cleanup found a bug in lock mine.",
 		},
 		{
 			name:    "bug before any scenario",
 			results: report.Results{},
 			runErr:  status(unexpected),
-			want:    "FAILED: your lock showed a bug before the first scenario.",
+			want:    "FAILED: the harness found a bug in your lock before the first scenario.",
 		},
 		{
 			name:    "inconclusive run",
