@@ -51,15 +51,15 @@ function boxOf(f) {
   const endless = f.endless ?? (isCut(f) && !f.missed), end = endless ? axis.width : axis.x(f.at + Math.abs(f.length));
   const width = f.length || endless ? clamp(end - left, least, axis.width - left - margin) : least - 10;
   const after = left + width + (hasGrip && touchLayout.matches ? 32 : 0);
-  const inside = (label) => widthOf(label) + (hasGrip ? 10 : 0) <= width && left;
-  const beside = (label) => after + widthOf(label) <= axis.width ? after : widthOf(label) <= left && left - widthOf(label);
-  const overhanging = (label) => width > least && left + widthOf(label) <= axis.width && left;
+  const fitsInside = (label) => widthOf(label) + (hasGrip ? 10 : 0) <= width;
+  const labelMayStandApart = draggable || width <= least; // beside a wide band, it would seem to come later
   const labels = f.labels ?? [labelOf(f) + (f.missed ? ' (did not happen)' : '')];
   for (const label of labels) {
-    const labelLeft = [inside, ...draggable ? [beside] : [overhanging, beside]].map((place) => place(label)).find((x) => x !== false);
-    if (labelLeft !== undefined) return {left, width, label, labelLeft};
+    if (fitsInside(label)) return {left, width, label, labelLeft: left};
+    if (labelMayStandApart && after + widthOf(label) <= axis.width) return {left, width, label, labelLeft: after};
+    if (labelMayStandApart && widthOf(label) <= left) return {left, width, label, labelLeft: left - widthOf(label)};
   }
-  const label = labels.at(-1); // it runs over its fault, because it must not leave the picture
+  const label = labels.at(-1); // it overhangs its fault, but must not leave the picture
   return {left, width, label, labelLeft: clamp(left, 0, axis.width - widthOf(label))};
 }
 

@@ -87,7 +87,7 @@ function lateWriteNote() {
   if (!write) return null;
   const at = ms(delayOf(write).Sent), sends = `sends write ${write.value ?? 0}`;
   const inTime = stays.some((s) => s.actor === write.actor && s.at <= at && at < Math.min(s.lease, s.to));
-  const texts = inTime ? [`${sends} within its lease`, `${sends} in time`, 'sent in time'] : [sends];
+  const texts = inTime ? [`${sends} within its lease`, `${sends} in time`, 'write sent'] : [sends];
   return {lane: write.actor, at, side: 'before', texts, ...inColorOf(write.actor)};
 }
 
@@ -99,6 +99,14 @@ function repeatedToken() {
   }
 }
 
+// whyRepeated explains a repeated token. After data loss, a master takes the next token from its
+// clock, which fails if a wrong clock had pushed the earlier tokens ahead.
+function whyRepeated(first) {
+  const jumps = run.Events.filter((e) => e.fault_name === 'clock' && e.at <= first.at);
+  const corrected = jumps.at(0)?.amount_ns > 0 && jumps.at(-1).amount_ns < 0;
+  return corrected && plan.scheme.startsWith('redlock') ? ', because the corrected clock gives no larger one' : '';
+}
+
 // tokenNotes points out a repeated token, and names each client's last token if its bar is too short
 // for that.
 function tokenNotes() {
@@ -106,7 +114,7 @@ function tokenNotes() {
   const unlabeled = (stay) => stay.token && !stayLabel(stay) && stay === stays.findLast((s) => s.actor === stay.actor);
   return stays.map((stay) => {
     const note = {lane: stay.actor, at: stay.at, side: 'within', ...inColorOf(stay.actor)}, token = `token ${stay.token}`;
-    if (stay === second) return {...note, texts: [`${token} again, like client ${first.actor}`, `${token} again`], ...bad};
+    if (stay === second) return {lane: stay.actor, at: stay.at, texts: [`${token} again${whyRepeated(first)}`], ...bad};
     return unlabeled(stay) && {...note, texts: [token]};
   });
 }
@@ -134,7 +142,9 @@ function lostUpdateNote() {
   const write = run.Events.find((e) => e.lost), overwritten = write && acceptedBefore(write).findLast((e) => e.kind === 'wrote');
   if (!overwritten) return null;
   const equalTokens = comparesTokens() && write.token && write.token === overwritten.token;
-  const text = `overwrites client ${overwritten.actor}'s write${equalTokens ? ', because the guard accepts an equal token' : ''}`;
+  let text = `overwrites client ${overwritten.actor}'s write`;
+  if (plan.guard === 'no-guard') text += ', because the database checks nothing';
+  else if (equalTokens) text += ', because the database accepts an equal token';
   return {lane: 'resource', at: write.at, texts: [text], ...bad};
 }
 

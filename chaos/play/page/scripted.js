@@ -44,7 +44,7 @@ function scriptedLabels(e, end) {
     case 'kill': {
       const restart = end && kinds[end.fault_name][0];
       if (!restart) return ['is down'];
-      return [`${end.at > e.at ? 'is down, then' : 'crashes and'} ${restart}`, restart];
+      return end.at > e.at ? [`is down, then ${restart}`] : [`crashes and ${restart}`, restart];
     }
     case 'clock':
     case 'client-clock': {
@@ -52,7 +52,7 @@ function scriptedLabels(e, end) {
       if (!end) return [`its clock jumps ${amount} ${ahead ? 'ahead' : 'back'}`, `clock jumps ${ahead ? '+' : '-'}${amount}`];
       const wrong = `clock ${amount} ${ahead ? 'ahead' : 'behind'}`;
       const raisesTokens = ahead && repeatedToken() && stays.some((stay) => during(stay.at));
-      return raisesTokens ? [`${wrong}, so tokens run ahead`, wrong] : [wrong];
+      return raisesTokens ? [`${wrong}; tokens follow the clock`, `${wrong}; tokens follow it`, wrong] : [wrong];
     }
   }
 }

@@ -213,7 +213,9 @@ function drawClients() {
     if (y) line('p-waiting', wait.at, y, wait.to, y, wait.actor);
   }
   for (const grant of (run.Trace.LateGrants ?? []).filter((g) => lanes.has(g.Client))) {
-    shape('path', 'p-declined', {d: `M${axis.x(ms(grant.At)) - 5} ${lanes.get(grant.Client).y - 5}l10 10m0 -10l-10 10`});
+    const noEntry = shape('g', 'p-declined', {transform: `translate(${axis.x(ms(grant.At))} ${lanes.get(grant.Client).y})`});
+    add(noEntry, 'circle', {r: 8});
+    add(noEntry, 'path', {d: 'M-5 0h10'});
   }
   for (const stay of stays.filter((s) => lanes.has(s.actor))) {
     const y = lanes.get(stay.actor).y;
