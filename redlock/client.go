@@ -178,6 +178,7 @@ func NewOver(masters []transport.Master, opts ...Option) (*Client, error) {
 	}
 	c.core.masters = transport.NewMasters(masters, c.settings.clock)
 	c.core.clock = c.settings.clock
+	c.core.trace = c.settings.trace
 	c.core.lifetime, c.stop = context.WithCancel(context.Background())
 	c.queues = queue.NewSet(c.core.lifetime, queueHost{c.core, c.settings}, c.core.clock, c.settings.need)
 	c.entries.current = map[entryKey]*entry{}
@@ -312,6 +313,9 @@ type core struct {
 
 	// clock measures leases and timeouts.
 	clock clock.Clock
+
+	// trace is the client's trace, even during a call that has its own.
+	trace *Trace
 
 	// lifetime is canceled when the client is closed.
 	lifetime context.Context

@@ -115,24 +115,29 @@ func (e unansweredError) Is(target error) bool {
 }
 
 // traceFailure calls [Trace.Refused]. If the attempt was interrupted before the masters replied, it
-// keeps waiting for them in the background, and calls Refused again if they fail. Otherwise hanging
-// masters would go unnoticed as long as every caller gives up before the master timeout.
+// keeps waiting for them in the background, and reports if they fail. Otherwise hanging masters
+// would go unnoticed as long as every caller gives up before the master timeout.
+//
+// That late report goes to the client's trace, because a call's own Refused may no longer be usable
+// once the call has returned.
 func (a *attempt) traceFailure(err error) {
 	r := a.round
-	refused := r.settings.trace.Refused
-	if refused == nil {
+	refused, refusedLate := r.settings.trace.Refused, r.core.trace.Refused
+	if refused == nil && refusedLate == nil {
 		return
 	}
 	traced := withoutFalseOutage(err)
-	refused(r.Name, traced)
+	if refused != nil {
+		refused(r.Name, traced)
+	}
 	unanswered, ok := traced.(unansweredError)
-	if !ok {
+	if !ok || refusedLate == nil {
 		return
 	}
 	r.core.runInBackground(func() {
 		r.wait(context.Background(), waitPolicy{decided: (*vote.Ballot).Explained})
 		if decide(r, (*vote.Ballot).Unreachable) && !r.core.closed() {
-			refused(r.Name, withLastFailure(unanswered.err.cause, r.fail(ErrNoQuorum)))
+			refusedLate(r.Name, withLastFailure(unanswered.err.cause, r.fail(ErrNoQuorum)))
 		}
 	})
 }

@@ -47,9 +47,12 @@ type Trace struct {
 	// AcquireAll, acquire the other locks.
 	Granted func(name string, token Token, took time.Duration)
 
-	// Refused is called when an attempt to acquire the lock fails. If the caller's context cut the
-	// attempt short and the masters then fail to reply, Refused is called a second time, with
-	// ErrNoQuorum. That call comes from another goroutine, usually after the caller has returned.
+	// Refused is called when an attempt to acquire the lock fails.
+	//
+	// If the caller's context cut the attempt short and the masters then fail to reply, the client
+	// also reports ErrNoQuorum, from another goroutine and usually after the caller has returned.
+	// This late report goes only to the client's trace, even if the call has its own. So to alert on
+	// hanging masters, pass the trace with the metrics to [Connect] or [New].
 	Refused func(name string, err error)
 
 	// Extended is called when the lease is extended.

@@ -23,7 +23,7 @@
 //
 //   - error.type is the reason for a failure: held, no_quorum, expired, lost, released or _OTHER.
 //     It is absent on success. An attempt that its caller abandons before the masters reply counts
-//     as _OTHER, and once more as no_quorum if they then fail to reply.
+//     as _OTHER. If they then fail to reply, the client's trace also counts it as no_quorum.
 //   - redlock.node is the master's index in the list passed to the client.
 //   - redlock.operation is acquire, confirm, extend, repair or release.
 //   - redlock.outcome is granted, refused or failed.
