@@ -193,6 +193,27 @@ func TestAcquirePollsIfItCannotBeWoken(t *testing.T) {
 	}
 }
 
+// Without channels, a master cannot tell a dead waiter from a live one. If it kept their tickets during
+// a minimum hold, a dead writer's ticket would keep readers out for as long as the list is in use.
+func TestReleaseDuringAHoldRemovesATicketThatNoMessageReaches(t *testing.T) {
+	const deadWriters = 3
+	c := startServers(t, 1)
+	c.run("ACL SETUSER locks reset resetchannels on >secret ~* +@all")
+	client := c.connectAs("locks:secret")
+	var list string
+	for i := range deadWriters {
+		list += transport.ReservingTicket(int64(i+1), time.Second, "quorumlock:gone") + " "
+	}
+	c.set(transport.WaitersKey("lock"), list)
+
+	for left := deadWriters - 1; left >= 0; left-- {
+		mustRelease(t, mustAcquire(t, client, "lock", redlock.WithMinHold(longHold)))
+
+		assert.Len(t, strings.Fields(c.get(transport.WaitersKey("lock"))[0]), left)
+		c.run("DEL lock") // instead of waiting for the hold to expire
+	}
+}
+
 // The rival has only masters 0 to 2, so the attempt sets its key on masters 3 and 4 and then rolls it back. That
 // rollback must not wake the waiter on master 4, or two waiters would keep waking each other until the rival's
 // release.

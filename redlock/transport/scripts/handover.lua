@@ -90,7 +90,8 @@ if has.release or has.leave or has.revoke or has.slots or (has.readers and has.w
   -- waiter.
   --
   -- During a minimum hold, the lock cannot be reserved. The waiter's ticket then stays in the list,
-  -- because the hold may expire before the waiter can rejoin.
+  -- because the hold may expire before the waiter can rejoin. That requires a delivered message, or
+  -- else a dead waiter's ticket would outlast every release.
   local function hand_over(r)
     local others = remove_ticket(tickets(r), r.ticket)
     local list, first, waiter, sent = notify(others, r.name)
@@ -99,7 +100,7 @@ if has.release or has.leave or has.revoke or has.slots or (has.readers and has.w
       return false
     end
     local rest = list:sub(#first + 2) -- skip the ticket and its trailing space
-    if r.keep then
+    if r.keep and sent then
       notify(rest, r.name .. NEXT_SUFFIX)
       store_tickets(r, list)
     else
