@@ -53,6 +53,17 @@ func (r *request) wakeReaders() {
 	}
 }
 
+// remindReaders tells every reader in list to poll soon, and so to learn when a minimum hold
+// expires. No handover marks that moment, so the readers would otherwise enter one by one. This
+// includes the readers behind a writer, which may give up in the meantime.
+func (r *request) remindReaders(list []string) {
+	for _, ticket := range list {
+		if transport.Reads(ticket) {
+			r.publish(parseTicket(ticket).channel, r.Name+transport.NextSuffix)
+		}
+	}
+}
+
 // withdraw removes the client's ticket from the wait list.
 func (r *request) withdraw() {
 	if r.ticket == "" {
@@ -79,6 +90,7 @@ func (r *request) handOver() (woken bool) {
 	}
 	if r.Keep > 0 {
 		r.notify(list[1:], r.Name+transport.NextSuffix)
+		r.remindReaders(list[1:])
 		r.storeTickets(list)
 		return true
 	}

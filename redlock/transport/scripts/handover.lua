@@ -74,6 +74,16 @@ if has.release or has.leave or has.revoke or has.slots or (has.readers and has.w
     end
   end
 
+  -- remind_readers tells every reader in the list to poll soon, and so to learn when a minimum hold
+  -- expires. No handover marks that moment, so the readers would otherwise enter one by one. This
+  -- includes the readers behind a writer, which may give up in the meantime.
+  local function remind_readers(r, list)
+    for ticket in list:gmatch('%S+') do
+      local waiter = parse_ticket(ticket)
+      if waiter.reads then call('PUBLISH', waiter.channel, r.name .. NEXT_SUFFIX) end
+    end
+  end
+
   -- withdraw removes the client's ticket from the wait list.
   local function withdraw(r)
     local list, was_first = remove_ticket(tickets(r), r.ticket)
@@ -102,6 +112,7 @@ if has.release or has.leave or has.revoke or has.slots or (has.readers and has.w
     local rest = list:sub(#first + 2) -- skip the ticket and its trailing space
     if r.keep and sent then
       notify(rest, r.name .. NEXT_SUFFIX)
+      remind_readers(r, rest)
       store_tickets(r, list)
     else
       promote(r, rest)
