@@ -66,6 +66,25 @@ func TestDocumentedLimitWorksWithTheDocumentedMinimumHold(t *testing.T) {
 	}
 }
 
+// The runs are the first night's, a manual one, and the second night's. All start within the
+// previous run's hold.
+func TestDocumentedRevokeLetsAManualRunAndTheNextRunStart(t *testing.T) {
+	section := readPage(t, "docs/guide/command.md").Section("How long to hold")
+	run := "run --key=report --ttl=10m --skip-if-held " + section.Code("--min-hold ") + " echo ran"
+	revoke := strings.TrimPrefix(section.Code("redlock revoke "), "redlock ")
+	c := startMasters(t, 1)
+	masters := fileWith(t, strings.Join(c.urls(), "\n"))
+	revoke = strings.Replace(revoke, "/etc/redlock/masters", masters, 1)
+
+	for range 3 {
+		// The guide's reader has only the masters file, and no masters in the environment.
+		execute(nil, strings.Fields(revoke)...).assertExit(t, 0)
+
+		assert.Equal(t, "ran\n", execute(c.env(), strings.Fields(run)...).stdout)
+		assert.Empty(t, execute(c.env(), strings.Fields(run)...).stdout, "a run without a revoke before it")
+	}
+}
+
 // The guide's job is sh -c 'dump | gzip > backup.gz && notify'. Its line runs twice here, and the second run is
 // skipped because of the minimum hold. Without sh -c, redlock skips only dump, so the outer shell still empties the
 // backup and notifies again.
