@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/quorumlock/quorumlock/chaos"
 )
@@ -127,9 +128,9 @@ func sentence(e chaos.Event) string {
 
 // A span is the interval between two events, identified by their indexes.
 type span struct {
-	actor, kind, text string
-	from, to          int
-	open              bool // still in progress at the end of the run
+	actor, kind string
+	from, to    int
+	open        bool // still in progress at the end of the run
 }
 
 // leaseOver is the kind of the synthetic events added by withLeaseEnds.
@@ -197,45 +198,78 @@ func holdSpans(events chaos.History) (spans []span) {
 	return spans
 }
 
-// bands maps each kind of fault that has a duration to a short label. All other faults are treated
-// as instantaneous, unless the history records their end.
-var bands = map[chaos.FaultKind]string{
-	chaos.FaultPause:     "pause",
-	chaos.FaultKill:      "kill",
-	chaos.FaultPartition: "cut",
-	chaos.FaultClock:     "clock",
+// The names of the faults that change how a span is drawn; see [chaos.Event.FaultName].
+const (
+	lateWrite      = "late-write"
+	cutFromReplica = "cut-replica"
+	failedOver     = "forget"
+)
+
+// lastingFaults are the kinds of fault that have a duration. All other faults are treated as
+// instantaneous, unless the history records their end.
+var lastingFaults = []chaos.FaultKind{chaos.FaultPause, chaos.FaultKill, chaos.FaultPartition, chaos.FaultClock}
+
+// faultClass returns the CSS class for the fault of e.
+func faultClass(e chaos.Event) string { return string(cmp.Or(e.Fault, "other")) }
+
+// jumps reports whether e is a clock jump of a known size.
+func jumps(e chaos.Event) bool {
+	return e.Kind == chaos.Began && e.Amount != 0 && (e.FaultName == "clock" || e.FaultName == "client-clock")
 }
 
-// faultSpans returns a span for each fault. A lasting fault with no recorded end extends to the end
-// of the run, except that a paused client or master is assumed to resume at its next event.
+// sendsLateWrite reports whether e is the sending of a write that the network delays. A plan's
+// fault of the same name has an amount, and marks only the injection.
+func sendsLateWrite(e chaos.Event) bool {
+	return e.Kind == chaos.Began && e.FaultName == lateWrite && e.Amount == 0
+}
+
+// faultSpans returns a span for each fault. A lasting fault with no known end extends to the end of
+// the run.
 func faultSpans(events chaos.History) (spans []span) {
+	endsAnother := map[int]bool{}
 	for i, e := range events {
 		if e.Kind != chaos.Began && e.Kind != chaos.Died {
 			continue
 		}
-		label, lasts := bands[e.Fault]
-		s := span{
-			actor: e.Actor,
-			kind:  string(cmp.Or(e.Fault, "other")),
-			text:  cmp.Or(label, string(e.Fault)),
-			from:  i,
-			to:    i,
+		s := span{actor: e.Actor, kind: faultClass(e), from: i, to: i}
+		if jumps(e) && endsAnother[i] {
+			continue // the clock is right again
 		}
-		findLater := func(match func(chaos.Event) bool) int {
-			return slices.IndexFunc(events[i+1:], func(later chaos.Event) bool {
-				return later.Actor == e.Actor && match(later)
-			})
-		}
-		n := findLater(func(later chaos.Event) bool { return later.Kind == chaos.Ended && later.Fault == e.Fault })
-		if n < 0 && e.Fault == chaos.FaultPause {
-			n = findLater(func(later chaos.Event) bool { return later.Kind != leaseOver })
-		}
-		if n >= 0 {
+		if n := faultEnd(e, events[i+1:]); n >= 0 {
 			s.to = i + 1 + n
-		} else if lasts {
+			endsAnother[s.to] = jumps(e)
+		} else if slices.Contains(lastingFaults, e.Fault) && e.FaultName != failedOver {
 			s.to, s.open = len(events)-1, true
 		}
 		spans = append(spans, s)
 	}
 	return spans
+}
+
+// faultEnd returns the index of the later event at which a fault is over, or -1. If no end was
+// recorded, a paused client or master is assumed to resume at its next event, and a plan's
+// partition to last as long as planned.
+func faultEnd(fault chaos.Event, later chaos.History) int {
+	unreachable := strings.Split(fault.Peers, ", ") // a partition may heal one master at a time
+	for i, e := range later {
+		if e.Actor != fault.Actor {
+			continue
+		}
+		if e.Kind == chaos.Ended && e.Fault == fault.Fault {
+			healed := strings.Split(e.Peers, ", ")
+			unreachable = slices.DeleteFunc(unreachable, func(m string) bool { return slices.Contains(healed, m) })
+		}
+		jumpsBack := jumps(fault) && jumps(e) && e.Amount == -fault.Amount
+		promotesReplica := fault.FaultName == cutFromReplica && e.FaultName == failedOver
+		if len(unreachable) == 0 || jumpsBack || promotesReplica {
+			return i
+		}
+	}
+	switch {
+	case fault.Fault == chaos.FaultPause:
+		return slices.IndexFunc(later, func(e chaos.Event) bool { return e.Actor == fault.Actor && e.Kind != leaseOver })
+	case fault.Fault == chaos.FaultPartition && fault.Amount > 0:
+		return slices.IndexFunc(later, func(e chaos.Event) bool { return e.At >= fault.At+fault.Amount })
+	}
+	return -1
 }

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/chaos/check"
 	"github.com/quorumlock/quorumlock/chaos/play"
 )
 
@@ -24,6 +23,8 @@ type timeline struct {
 	// Past is set if a holder is drawn working past its lease. The search does not record when
 	// leases expire.
 	Past bool
+	// Delays is set if a row has a flight. The table then has an extra column, of no width, for them.
+	Delays bool
 }
 
 type columnGroup struct {
@@ -37,28 +38,35 @@ type column struct{ Name, Title, Kind string }
 type timelineRow struct {
 	Time    string // in seconds; "" for omitted events
 	Text    string
-	Spacing int     // gap before the next event, from 0 (short) to 4
-	Badges  []badge // corruption, refusals and overlaps
+	Spacing int // gap before the next event, from 0 (short) to 4
 	Cells   []timelineCell
 	Kind    string // CSS class
+
+	Flight   *flight // the delayed write that is sent in this row, if any
+	InFlight bool    // a delayed write has been sent, and has not arrived
 }
 
-type badge struct{ Class, Text string }
+// A flight is the slanted arrow of a delayed write, from its client to the resource.
+type flight struct {
+	Rows    int // from the sending to the arrival
+	Column  int // the client's
+	Columns int // from the client's to that of all masters
+}
 
 // A timelineCell holds what is drawn in one column of a timeline row.
 type timelineCell struct {
-	Bands []segment // faults
-	Bars  []segment // time spent in the critical section
-	Dot   string    // CSS class of the event marker; "" for none
-	Text  string    // label of the marker
-	Wire  string    // piece of a line joining two columns: "first", "between", "last" or ""
+	Bands  []segment // faults
+	Bars   []segment // time spent in the critical section
+	Dot    string    // CSS class of the event marker; "" for none
+	Text   string    // text inside the marker
+	Labels []label
+	Wire   string // piece of a line joining two columns: "first", "between", "last" or ""
 }
 
 // A segment is the part of a span that falls within one row.
 type segment struct {
 	Kind string
 	Edge string // "begins", "ends", "once" for both; "" for neither
-	Text string
 }
 
 // The keys of the columns that do not belong to an individual client or master.
@@ -69,16 +77,17 @@ const (
 
 type timelineBuilder struct {
 	timeline
+	*labeler
 	index map[string]int // maps a column key to its index in Columns
 }
 
 // newTimeline lays out h with one row per event and one column per participant.
-func newTimeline(h chaos.History) timeline {
+func newTimeline(h chaos.History, guard chaos.Guard) timeline {
 	b := timelineBuilder{index: map[string]int{}}
-	b.addColumns(h)
 	b.Tokens = play.ShortTokensOf(h)
+	b.labeler = newLabeler(guard, b.Tokens)
+	b.addColumns(h)
 	events := withLeaseEnds(h)
-	var holders check.Holders
 	for i, e := range events {
 		row := timelineRow{
 			Time:  fmt.Sprintf("%.3f", e.At.Seconds()),
@@ -93,16 +102,12 @@ func newTimeline(h chaos.History) timeline {
 			row.Spacing = spacing(events[i+1].At - e.At)
 		}
 		b.addDots(&row, e)
-		if holders.Observe(e) > 0 {
-			text := "two holders"
-			if len(holders) > 2 {
-				text = fmt.Sprintf("%d holders", len(holders))
-			}
-			row.Badges = append(row.Badges, badge{"overlap", text})
-		}
 		b.Rows = append(b.Rows, row)
 	}
 	for _, s := range faultSpans(events) {
+		if b.addFlight(events, s) {
+			continue
+		}
 		b.Faults = appendUnique(b.Faults, chaos.FaultKind(s.kind))
 		b.draw(s, func(c *timelineCell) *[]segment { return &c.Bands })
 	}
@@ -112,6 +117,37 @@ func newTimeline(h chaos.History) timeline {
 	}
 	b.Rows = omitMiddle(b.Rows)
 	return b.timeline
+}
+
+// addFlight draws the fault s as an arrow if it is a delayed write whose sending and arrival were
+// both recorded, and reports whether it did. There is room for only one arrow at a time.
+func (b *timelineBuilder) addFlight(events chaos.History, s span) bool {
+	client, ok := b.index[s.actor]
+	if !ok || !sendsLateWrite(events[s.from]) || events[s.to].Kind != chaos.Ended || b.Rows[s.from].InFlight {
+		return false
+	}
+	n := slices.IndexFunc(events[s.to:], func(e chaos.Event) bool {
+		return e.Actor == s.actor && (e.Kind == chaos.Wrote || e.Op == chaos.Wrote)
+	})
+	if n < 0 {
+		return false
+	}
+	arrival := s.to + n
+	b.Delays = true
+	b.Rows[s.from].Flight = &flight{Rows: arrival - s.from, Column: client, Columns: b.index[allMasters] - client}
+	for i := s.from; i < arrival; i++ {
+		b.Rows[i].InFlight = true
+	}
+	// The client takes no part in the delivery or the arrival.
+	b.Rows[s.to].Cells[client] = timelineCell{Bands: b.Rows[s.to].Cells[client].Bands}
+	cells := b.Rows[arrival].Cells
+	for i := range cells {
+		cells[i].Wire = ""
+	}
+	cells[client].Dot = ""
+	end := &cells[b.index[resource]]
+	end.Labels = slices.Insert(end.Labels, 0, label{string(chaos.FaultPacket), "client " + s.actor + "'s write arrives"})
+	return true
 }
 
 // draw adds a segment to each row that s covers. The segments function selects the list in a cell
@@ -130,9 +166,6 @@ func (b *timelineBuilder) draw(s span, segments func(*timelineCell) *[]segment) 
 			part.Edge = "begins"
 		case i == s.to && !s.open:
 			part.Edge = "ends"
-		}
-		if i == s.from {
-			part.Text = s.text
 		}
 		all := segments(&b.Rows[i].Cells[column])
 		*all = append(*all, part)
@@ -169,32 +202,26 @@ func (b *timelineBuilder) addColumns(h chaos.History) {
 		add(name, column{name, "master " + name, "master"})
 	}
 	add(allMasters, column{"all", "all masters", "master"})
-	add(resource, column{"", "resource", "resource"})
+	add(resource, column{guardChecks[b.guard], "resource", "resource"})
 	b.Groups = []columnGroup{{"clients", len(clients)}, {"masters", len(masters) + 1}, {"resource", 1}}
 }
 
 // addDots marks e in the column of its client or master, and also in the masters or resource column
 // if they were involved.
 func (b *timelineBuilder) addDots(row *timelineRow, e chaos.Event) {
+	labels := b.observe(e)
 	from, ok := b.index[e.Actor]
 	if !ok {
 		return
 	}
 	row.Cells[from].Dot = row.Kind
-	peer, text := resource, ""
-	switch e.Kind {
-	case chaos.Acquired:
-		peer, text = allMasters, "grant"
-	case chaos.Denied, chaos.GaveUp:
-		peer, text = allMasters, "no"
-	case chaos.Read:
-		text = fmt.Sprintf("read %d", e.Value)
-	case chaos.Wrote:
-		text = fmt.Sprintf("write %d", e.Value)
-	case chaos.Refused:
-		text = "refused"
-		row.Badges = append(row.Badges, badge{"refused", "refused"})
-	default:
+	peer, text := b.message(e)
+	if peer == resource {
+		row.Cells[b.index[resource]].Labels = labels
+	} else {
+		row.Cells[from].Labels = labels
+	}
+	if peer == "" {
 		return
 	}
 	to := b.index[peer]
@@ -204,15 +231,33 @@ func (b *timelineBuilder) addDots(row *timelineRow, e chaos.Event) {
 	end := &row.Cells[to]
 	end.Dot, end.Text = row.Kind, text
 	row.Cells[from].Wire, end.Wire = "first", "last"
-	if e.Lost {
-		row.Badges = append(row.Badges, badge{"damage", "lost update"})
-	}
-	if e.Stale {
-		row.Badges = append(row.Badges, badge{"damage", "stale write"})
-	}
 	if e.Lost || e.Stale {
 		end.Dot = "damage"
 	}
+}
+
+// message returns the column with which the actor of e communicated, and the text for that column's
+// marker. The column is "" if the event involves only its actor.
+func (b *timelineBuilder) message(e chaos.Event) (peer, text string) {
+	token := textIf(e.Token != 0, ", token "+b.token(e.Token))
+	checked := textIf(b.guard.UsesTokens(), token)
+	switch {
+	case e.Kind == chaos.Asked:
+		return allMasters, "lock?"
+	case e.Kind == chaos.Acquired:
+		return allMasters, "grant" + token
+	case e.TooLate:
+		return allMasters, "late grant"
+	case e.Kind == chaos.Denied, e.Kind == chaos.GaveUp:
+		return allMasters, "no"
+	case e.Kind == chaos.Read:
+		return resource, fmt.Sprintf("read %d%s", e.Value, textIf(b.guard == chaos.GuardReadsWrites, token))
+	case e.Kind == chaos.Refused && e.Op == chaos.Read:
+		return resource, "read" + checked
+	case e.Kind == chaos.Wrote, e.Kind == chaos.Refused:
+		return resource, fmt.Sprintf("write %d%s", e.Value, checked)
+	}
+	return "", ""
 }
 
 // style returns the CSS class for an event kind. Kinds without a style of their own look like
@@ -239,11 +284,20 @@ func spacing(d time.Duration) int {
 	return n
 }
 
+// failed reports whether the row shows corruption, a refusal or an overlap.
+func (r timelineRow) failed() bool {
+	return slices.ContainsFunc(r.Cells, func(c timelineCell) bool {
+		return slices.ContainsFunc(c.Labels, func(l label) bool {
+			return l.Class == "damage" || l.Class == "refused" || l.Class == "overlap"
+		})
+	})
+}
+
 // maxRows is the length above which the middle of a timeline is omitted.
 const maxRows = 60
 
 // omitMiddle shortens a long timeline. It keeps the start and the end and, while there is room, any
-// faults and rows with badges in between.
+// faults and failures in between. It never omits a row that an arrow touches.
 func omitMiddle(rows []timelineRow) []timelineRow {
 	if len(rows) <= maxRows {
 		return rows
@@ -252,9 +306,10 @@ func omitMiddle(rows []timelineRow) []timelineRow {
 	var short []timelineRow
 	omitted := 0
 	for i, row := range rows {
-		important := len(row.Badges) > 0 || slices.Contains(faultEvents, row.Kind)
+		important := row.failed() || slices.Contains(faultEvents, row.Kind)
 		inMiddle := i >= maxRows/2 && i < len(rows)-maxRows/4
-		if inMiddle && (!important || len(short) >= maxRows) {
+		touchesArrow := row.InFlight || i > 0 && rows[i-1].InFlight
+		if inMiddle && !touchesArrow && (!important || len(short) >= maxRows) {
 			omitted++
 			continue
 		}

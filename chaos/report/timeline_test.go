@@ -2,6 +2,8 @@ package report
 
 import (
 	"cmp"
+	"io"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -55,7 +57,7 @@ func TestTimelineShowsAHolderThatOutlastsItsLease(t *testing.T) {
 		{event: "1 leaves", client1: "past ends"},
 	}
 
-	picture := newTimeline(unfencedPause())
+	picture := newTimeline(unfencedPause(), chaos.NoGuard)
 
 	require.Len(t, picture.Rows, len(want))
 	client1, client2 := describeColumn(picture, "1", barsOf), describeColumn(picture, "2", barsOf)
@@ -72,7 +74,7 @@ func TestTimelineEndsTheBarWhenTheHolderLeaves(t *testing.T) {
 		{At: 90 * ms, Actor: "2", Kind: chaos.Asked},
 	}
 
-	picture := newTimeline(h)
+	picture := newTimeline(h, chaos.NoGuard)
 
 	assert.Equal(t, []string{"lease begins", "lease ends", ""}, describeColumn(picture, "1", barsOf))
 }
@@ -80,6 +82,12 @@ func TestTimelineEndsTheBarWhenTheHolderLeaves(t *testing.T) {
 func TestTimelineShowsHowLongFaultsLast(t *testing.T) {
 	event := func(actor string, kind chaos.Kind, fault chaos.FaultKind) chaos.Event {
 		return chaos.Event{Actor: actor, Kind: kind, Fault: fault}
+	}
+	clockJumps := func(d time.Duration) chaos.Event {
+		return chaos.Event{Actor: "C", Kind: chaos.Began, Fault: "clock", FaultName: "clock", Amount: d}
+	}
+	partition := func(kind chaos.Kind, peers string) chaos.Event {
+		return chaos.Event{Actor: "1", Kind: kind, Fault: "partition", Peers: peers}
 	}
 	paused, resumed := event("1", chaos.Began, "pause"), event("1", chaos.Ended, "pause")
 	oneAsks, twoAsks := event("1", chaos.Asked, ""), event("2", chaos.Asked, "")
@@ -121,6 +129,36 @@ func TestTimelineShowsHowLongFaultsLast(t *testing.T) {
 			want:    []string{"clock begins", "clock"},
 		},
 		{
+			name:    "a clock jumps back",
+			history: chaos.History{clockJumps(time.Minute), oneAsks, clockJumps(-time.Minute), oneAsks},
+			column:  "C",
+			want:    []string{"clock begins", "clock", "clock ends", ""},
+		},
+		{
+			name:    "a partition heals one master at a time",
+			history: chaos.History{partition(chaos.Began, "D, E"), partition(chaos.Ended, "E"), partition(chaos.Ended, "D"), oneAsks},
+			column:  "1",
+			want:    []string{"partition begins", "partition", "partition ends", ""},
+		},
+		{
+			name: "a plan's partition lasts as long as planned",
+			history: chaos.History{
+				{Actor: "C", Kind: chaos.Began, Fault: "partition", Amount: 5 * ms}, {At: 4 * ms}, {At: 5 * ms}, {At: 6 * ms},
+			},
+			column: "C",
+			want:   []string{"partition begins", "partition", "partition ends", ""},
+		},
+		{
+			name: "a master is up and has no replica after a failover",
+			history: chaos.History{
+				{Actor: "C", Kind: chaos.Began, Fault: "partition", FaultName: "cut-replica"},
+				{Actor: "C", Kind: chaos.Began, Fault: "kill", FaultName: "forget"},
+				oneAsks,
+			},
+			column: "C",
+			want:   []string{"partition begins", "partition ends, kill once", ""},
+		},
+		{
 			name:    "a killed client stays dead",
 			history: chaos.History{twoAsks, event("1", chaos.Died, "kill"), twoAsks},
 			column:  "1",
@@ -135,7 +173,7 @@ func TestTimelineShowsHowLongFaultsLast(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			picture := newTimeline(tt.history)
+			picture := newTimeline(tt.history, chaos.NoGuard)
 
 			assert.Equal(t, tt.want, describeColumn(picture, tt.column, bandsOf))
 		})
@@ -157,20 +195,14 @@ func TestTimelineMarksFailures(t *testing.T) {
 		history chaos.History
 		want    []string
 	}{
-		{name: "without a guard", history: unfencedPause(), want: []string{"two holders", "lost update", "stale write"}},
+		{name: "without a guard", history: unfencedPause(), want: []string{"two holders", "lost update: overwrites client 2's write", "stale write"}},
 		{name: "with a guard", history: fencedPause(), want: []string{"two holders", "refused"}},
 		{name: "one living holder at a time", history: oneAtATime, want: nil},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			rows := newTimeline(tt.history).Rows
+			marks := labelsOf(newTimeline(tt.history, chaos.NoGuard), "overlap", "damage", "refused")
 
-			var marks []string
-			for _, row := range rows {
-				for _, b := range row.Badges {
-					marks = append(marks, b.Text)
-				}
-			}
 			assert.Equal(t, tt.want, marks)
 		})
 	}
@@ -188,15 +220,11 @@ func countRows(l timeline, part string) (n int) {
 
 // A long timeline omits its middle, which is where longHistory has its only lost update.
 func TestTimelineKeepsALostUpdateWhenItOmitsEvents(t *testing.T) {
-	picture := newTimeline(longHistory())
+	picture := newTimeline(longHistory(), chaos.NoGuard)
 
 	assert.LessOrEqual(t, len(picture.Rows), maxRows+maxRows/4, "the limit, plus the final rows that always stay")
 	assert.Positive(t, countRows(picture, "events omitted"))
-	var badges []badge
-	for _, row := range picture.Rows {
-		badges = append(badges, row.Badges...)
-	}
-	assert.Contains(t, badges, badge{Class: "damage", Text: "lost update"})
+	assert.Contains(t, labelsOf(picture, "damage"), "lost update: overwrites client 3's write")
 }
 
 // Stories are loaded from files, which another version of the harness may have written. No sequence of
@@ -211,6 +239,8 @@ func TestTimelineAcceptsAnyHistory(t *testing.T) {
 		{Actor: "1", Kind: chaos.Acquired, At: -5, Until: 1 << 62},
 		{Actor: "1", Kind: chaos.Left},
 		{Actor: "1", Kind: chaos.Ended, Fault: "clock"},
+		{Actor: "1", Kind: chaos.Began, FaultName: "late-write"},
+		{Actor: "1", Kind: chaos.Ended, Op: chaos.Wrote},
 		{Actor: "\xff", Kind: chaos.Began},
 	}
 
@@ -218,12 +248,12 @@ func TestTimelineAcceptsAnyHistory(t *testing.T) {
 		for _, second := range strange {
 			for _, third := range strange {
 				h := chaos.History{first, second, third}
-				require.GreaterOrEqual(t, len(newTimeline(h).Rows), len(h), "rows for the history:\n%v", h)
+				require.GreaterOrEqual(t, len(newTimeline(h, chaos.NoGuard).Rows), len(h), "rows for the history:\n%v", h)
 			}
 		}
 	}
 
-	assert.Empty(t, newTimeline(nil).Rows)
+	assert.Empty(t, newTimeline(nil, chaos.NoGuard).Rows)
 }
 
 // The timeline adds a row of its own when a lease expires, but must not if the history already has
@@ -234,8 +264,8 @@ func TestTimelineShowsALeaseExpiryOnce(t *testing.T) {
 	expired := chaos.Event{At: 51 * ms, Actor: "1", Kind: chaos.Expired, Text: "its lease is over"}
 	left := chaos.Event{At: 60 * ms, Actor: "1", Kind: chaos.Left}
 
-	lateHolder := newTimeline(chaos.History{granted, expired, left})
-	deadHolder := newTimeline(chaos.History{granted, died, expired})
+	lateHolder := newTimeline(chaos.History{granted, expired, left}, chaos.NoGuard)
+	deadHolder := newTimeline(chaos.History{granted, died, expired}, chaos.NoGuard)
 
 	assert.Equal(t, 1, countRows(lateHolder, "its lease"))
 	assert.Equal(t, 1, countRows(deadHolder, "its lease"))
@@ -248,4 +278,22 @@ func TestSearchStoryCountsOnlyItsOwnSchedule(t *testing.T) {
 	view := newCellView(c, &Story{Events: unfencedPause()})
 
 	assert.Equal(t, "breaks (1 overlap, 1 corrupted)", view.Summary)
+}
+
+// The events of old stories lack the fields from which most labels are made.
+func TestTimelineRendersTheStoriesOfEarlierReleases(t *testing.T) {
+	paths, err := filepath.Glob("../../internal/suites/compat/testdata/*/results-stories.json")
+	require.NoError(t, err)
+	require.NotEmpty(t, paths)
+
+	for _, path := range paths {
+		stories, err := LoadStories(path)
+		require.NoError(t, err)
+		for _, s := range stories {
+			view := newCellView(Cell{Guard: s.Guard}, &s)
+
+			require.NoError(t, pageTemplate.ExecuteTemplate(io.Discard, "timeline", view), path)
+			assert.NotContains(t, labelsOf(view.Timeline), "", "%s: %v", path, s.Key)
+		}
+	}
 }

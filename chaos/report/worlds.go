@@ -134,7 +134,7 @@ func newCellView(c Cell, s *Story) cellView {
 	for _, e := range s.Events {
 		events = append(events, c.Guard.Judged(e))
 	}
-	v.Timeline = newTimeline(events)
+	v.Timeline = newTimeline(events, c.Guard)
 	// The cell's counts cover all schedules, but its story shows only one, so recount.
 	if c.World == Sim {
 		found := check.Judge(events, check.Criteria{Guard: c.Guard})
