@@ -5,6 +5,7 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/assert"
@@ -77,6 +78,37 @@ func TestRedisRefusesAClientThatMovesKeys(t *testing.T) {
 		assert.ErrorIs(t, setErr, redlock.ErrInvalid, "%T", client)
 		assert.ErrorIs(t, getErr, redlock.ErrInvalid, "%T", client)
 	}
+}
+
+// A Ring with one live shard looks like a single server. But when the other shard recovers, the key
+// can move to it, and that shard would accept a stale token.
+func TestRedisRefusesARingWhileOnlyOneOfItsShardsIsUp(t *testing.T) {
+	up, down := startRedis(t), startRedis(t)
+	ring := redis.NewRing(&redis.RingOptions{
+		Addrs:              map[string]string{"up": up, "down": down},
+		HeartbeatFrequency: time.Millisecond,
+		HeartbeatFn:        func(_ context.Context, shard *redis.Client) bool { return shard.Options().Addr == up },
+	})
+	defer ring.Close()
+	testenv.Eventually(t, "the ring has one live shard", func() bool { return ring.Len() == 1 })
+	v := fence.NewRedis(ring, "guarded")
+
+	err := v.Set(testenv.Bounded(t), ourToken, "7")
+
+	assert.ErrorIs(t, err, redlock.ErrInvalid)
+}
+
+// The options of a Ring do not show the shards that SetAddrs has added.
+func TestRedisRefusesARingThatHasGainedAShard(t *testing.T) {
+	first := startRedis(t)
+	ring := redis.NewRing(&redis.RingOptions{Addrs: map[string]string{"one": first}})
+	defer ring.Close()
+	ring.SetAddrs(map[string]string{"one": first, "two": startRedis(t)})
+	v := fence.NewRedis(ring, "guarded")
+
+	err := v.Set(testenv.Bounded(t), ourToken, "7")
+
+	assert.ErrorIs(t, err, redlock.ErrInvalid)
 }
 
 func TestRedisAcceptsARingOfOneShard(t *testing.T) {
