@@ -278,6 +278,22 @@ func TestRiskSaysNeverOnlyWithinTheGuarantees(t *testing.T) {
 	}
 }
 
+// With appendfsync always, a master keeps its keys through a power loss. The setting does not help
+// against any other fault, such as a clock jump or a restart without data.
+func TestRiskWithFsyncAlwaysAddsAGuaranteeOnlyForPowerLoss(t *testing.T) {
+	n := mustParse(t, "fsync=0s")
+	for _, row := range n.rows() {
+		for fault := range faultCount {
+			survivesOnDisk := fault == PowerLoss && !row.Sentinel
+
+			risk := n.Risk(row, fault)
+
+			want := tolerates(row, fault) || survivesOnDisk
+			assert.Equal(t, want, risk.Basis == Guarantee, "%s, %v: %+v", row.Name, fault, risk)
+		}
+	}
+}
+
 // tolerates reports whether the documented guarantees cover a fault. Independent masters tolerate
 // outages, which preserve their keys. With an even number of masters, any two quorums share two, so
 // one master may also lose its keys.
