@@ -124,6 +124,34 @@ func TestSearchAllLeavesNoGoroutine(t *testing.T) {
 	testenv.NoMoreGoroutines(t, before)
 }
 
+// Shards that repeated each other's seeds would report more schedules than they have tried. The
+// number of events differs from seed to seed, so equal totals show that the same seeds ran.
+func TestShardsTogetherRunTheSchedulesOfOneSearch(t *testing.T) {
+	const shards = 3
+	tests := []struct {
+		name     string
+		fault    Fault
+		perShard int
+	}{
+		{name: "safety", fault: masterRestart, perShard: 10},
+		{name: "progress", fault: ProgressFaults()[0], perShard: 2},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			cell := Cell{Scheme: schemeNamed(t, "redlock"), Fault: tt.fault, Guard: chaos.NoGuard}
+			want := searchFirstSeeds(cell, shards*tt.perShard)
+			require.Nil(t, want.Worst, "a break would end the search early")
+
+			var got Finding
+			for shard := range shards {
+				got.add(cell.Search(uint64(shard), shards, tt.perShard))
+			}
+
+			assert.Equal(t, want, got)
+		})
+	}
+}
+
 // If a master loses data, a reader can get a smaller token than an earlier writer. The search
 // therefore expects these cells to break, and would not notice a worse failure. This test checks that
 // the wrong token does no other harm.
