@@ -4,6 +4,7 @@ package main
 
 import (
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -30,8 +31,18 @@ func jobEnv(env []string, owner string, l *redlock.Lock) []string {
 const nestedKey, nestedOwner = "a:b,c", "web 1"
 
 // executeNested runs redlock on nestedKey, as a job with this environment would. Its command prints "the work".
-func (c *cluster) executeNested(env []string, args ...string) result {
-	return execute(env, append(args, "--masters", c.urls()[0], "--key", nestedKey, longTTL, "echo", "the work")...)
+// It starts a process, so that a run that does wait for itself can be killed, and the test fails instead of hanging.
+func (c *cluster) executeNested(t *testing.T, env []string, args ...string) result {
+	t.Helper()
+	env = append([]string{"PATH=" + os.Getenv("PATH")}, env...)
+	args = append(args, "--masters", c.urls()[0], "--key", nestedKey, longTTL, "echo", "the work")
+	p := startRedlock(t, env, args...)
+
+	got := p.wait()
+	for line, ok := p.nextLine(); ok; line, ok = p.nextLine() {
+		got.stdout += line + "\n"
+	}
+	return got
 }
 
 // assertNestedWorkSkipped checks that executeNested succeeded without running its command, which would have printed.
@@ -58,11 +69,14 @@ func TestRunRefusesToWaitForItsOwnLock(t *testing.T) {
 	}
 	for _, tt := range tests {
 		for _, command := range commands {
-			t.Run(tt.name+"/"+command, func(t *testing.T) {
-				got := c.executeNested(tt.env, strings.Fields(command)...)
+			passed := t.Run(tt.name+"/"+command, func(t *testing.T) {
+				got := c.executeNested(t, tt.env, strings.Fields(command)...)
 
 				got.assertExit(t, exitNotGranted, "would wait for itself")
 			})
+			if !passed {
+				return // each run that waits takes minutes to fail, so several would exceed go test's timeout
+			}
 		}
 	}
 }
@@ -76,7 +90,7 @@ func TestRunDoesNotMistakeALaterGrantForItsOwn(t *testing.T) {
 	require.NoError(t, outer.Release(bounded(t)))
 	c.acquire(nestedKey, redlock.WithOwner(nestedOwner))
 
-	got := c.executeNested(env, "run", "--skip-if-held")
+	got := c.executeNested(t, env, "run", "--skip-if-held")
 
 	assertNestedWorkSkipped(t, got)
 }
@@ -88,12 +102,12 @@ func TestRunUnderASharedLockCanReadButNotWrite(t *testing.T) {
 	env := jobEnv(nil, nestedOwner, reader)
 
 	// A nested reader joins the outer one, but a nested writer would have to wait for it.
-	c.executeNested(env, "run", "--shared").assertExit(t, 0, "the work")
-	c.executeNested(env, "run", "--wait=forever").assertExit(t, exitNotGranted, "would wait for itself")
+	c.executeNested(t, env, "run", "--shared").assertExit(t, 0, "the work")
+	c.executeNested(t, env, "run", "--wait=forever").assertExit(t, exitNotGranted, "would wait for itself")
 
 	// Now only the other reader remains. It has the same token but another owner, so it is an ordinary holder.
 	require.NoError(t, reader.Release(bounded(t)))
-	got := c.executeNested(env, "run", "--skip-if-held")
+	got := c.executeNested(t, env, "run", "--skip-if-held")
 	assertNestedWorkSkipped(t, got)
 }
 
