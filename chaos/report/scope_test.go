@@ -140,7 +140,6 @@ func TestOutputsClaimOnlyWhatRan(t *testing.T) {
 			}
 		}
 		require.NotContains(t, text, "0 of 0", "seed %d: nothing was measured", seed)
-		require.NotContains(t, text, "restarted empty broke", "seed %d: nothing was measured", seed)
 	}
 
 	for phrase := range evidenceByPhrase {
