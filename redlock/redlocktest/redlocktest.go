@@ -54,6 +54,12 @@ type Locks struct {
 
 // New returns a client backed by fresh masters. The client is closed when the test finishes. An
 // invalid option fails the test. A clock set with [redlock.WithClock] also applies to the masters.
+//
+// Tests that share a database need different lock names. A guard stores the largest token for each
+// name, and tokens from different calls to New are unrelated, so the guard can refuse one test's
+// token as stale because of another test. This is most likely in a [testing/synctest] bubble,
+// because tokens follow the masters' clock, which starts in the year 2000 in every bubble. If the
+// database outlives the test run, also empty the token table before each run.
 func New(t testing.TB, opts ...redlock.Option) *Locks {
 	t.Helper()
 	l := &Locks{t: t, options: append([]redlock.Option{redlock.WithClock(clock.Runtime())}, opts...)}
