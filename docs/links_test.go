@@ -24,6 +24,7 @@ var (
 )
 
 func TestLinksInPagesResolve(t *testing.T) {
+	checked := 0
 	for _, page := range filesEndingIn(t, ".md") {
 		for _, link := range localLink.FindAllStringSubmatch(readProse(t, page), -1) {
 			target := link[1]
@@ -31,12 +32,16 @@ func TestLinksInPagesResolve(t *testing.T) {
 				target = path.Base(page) + target
 			}
 			assertResolves(t, page, path.Join(path.Dir(page), target))
+			checked++
 		}
 	}
+
+	assert.Positive(t, checked, "links in the pages")
 }
 
 func TestMentionsOfPagesInCodeResolve(t *testing.T) {
 	files := append(filesEndingIn(t, ".go", ".lua", ".py", ".js", ".tmpl", ".yml", ".yaml"), "Makefile")
+	checked := 0
 	for _, file := range files {
 		for line := range strings.Lines(readFile(t, file)) {
 			if !strings.Contains(line, "docs/") {
@@ -44,9 +49,12 @@ func TestMentionsOfPagesInCodeResolve(t *testing.T) {
 			}
 			for _, target := range mention.FindAllString(line, -1) {
 				assertResolves(t, file, target)
+				checked++
 			}
 		}
 	}
+
+	assert.Positive(t, checked, "mentions of pages in the code")
 }
 
 // assertResolves checks that the target of a link exists. If the target has an anchor, exactly one

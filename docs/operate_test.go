@@ -12,12 +12,16 @@ import (
 func TestCommandsForAMasterAskForItsPassword(t *testing.T) {
 	redisCLI := regexp.MustCompile("redis-cli .*")
 
+	checked := 0
 	for _, page := range []string{"masters", "masters-reference", "one-redis", "stuck"} {
 		for _, command := range redisCLI.FindAllString(readFile(t, "docs/operate/"+page+".md"), -1) {
 			isForMaster := !strings.Contains(command, "SENTINEL")
 			if isForMaster {
 				assert.Contains(t, command, "--askpass", "command in %s.md", page)
+				checked++
 			}
 		}
 	}
+
+	assert.Positive(t, checked, "commands for a master in these pages")
 }

@@ -44,6 +44,7 @@ func TestAdvicePrintsGoThatCompiles(t *testing.T) {
 			statements[found] = true
 		}
 	})
+	require.NotEmpty(t, statements, "Go code in the advice")
 	body := strings.Join(slices.Sorted(maps.Keys(statements)), "\n")
 
 	assertCompiles(t, fmt.Sprintf(adviceProgram, body))

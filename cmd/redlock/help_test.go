@@ -38,7 +38,9 @@ func TestHelpShowsNothingDeprecated(t *testing.T) {
 		`(version|release) v?0\.\d|earlier (version|release)`)
 	helps := map[string]string{"redlock": helpOf(t)}
 
-	for _, name := range namesIn(helps["redlock"], subcommandRow) {
+	subcommands := namesIn(helps["redlock"], subcommandRow)
+	require.NotEmpty(t, subcommands, "subcommands in the help")
+	for _, name := range subcommands {
 		helps[name] = helpOf(t, name)
 	}
 

@@ -21,8 +21,10 @@ func TestPackagesThatAdaptersImportStillExist(t *testing.T) {
 		search.Dir = root
 		found, err := search.Output()
 		require.NoError(t, err)
+		matches := imports.FindAllStringSubmatch(string(found), -1)
+		require.NotEmpty(t, matches, "imports of the root module")
 
-		for _, match := range imports.FindAllStringSubmatch(string(found), -1) {
+		for _, match := range matches {
 			sources, err := filepath.Glob(filepath.Join(root, match[1], "*.go"))
 			require.NoError(t, err)
 			assert.NotEmpty(t, sources, "source files of %s", match[0])
