@@ -31,7 +31,7 @@ func TestRedlockImportsOnlyGoRedisAndGoMultierror(t *testing.T) {
 		"clock", "quorum", "redlock", "redlock/transport", "redlock/fence", "redlock/diagnosis",
 		"redlock/internal/checked", "redlock/internal/testhook", "redlock/internal/vote", "redlock/internal/carried",
 		"redlock/internal/lease", "redlock/internal/queue", "redlock/internal/timer",
-		"internal/dial", "internal/failover", "internal/keyspace", "internal/manual",
+		"internal/dial", "internal/failover", "internal/keyspace", "internal/manual", "internal/misconfig",
 	}
 	for _, name := range ownPackages {
 		allowed = append(allowed, quorumlockModule+name)

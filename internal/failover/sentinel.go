@@ -13,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 
 	"github.com/quorumlock/quorumlock/internal/dial"
+	"github.com/quorumlock/quorumlock/internal/misconfig"
 )
 
 // A sentinel is a watch's connection to a single Sentinel.
@@ -133,6 +134,7 @@ func clientOn(conn net.Conn, username, password string) (_ *redis.Client, discar
 		DisableIdentity:          true,
 		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 	})
+	client.AddHook(misconfig.ProtectedHook{Err: misconfig.ErrProtectedSentinel})
 	return client, func() {
 		client.Close()
 		closeUnused()

@@ -16,6 +16,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/internal/dial"
+	"github.com/quorumlock/quorumlock/internal/misconfig"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
@@ -24,6 +25,11 @@ func findConnError(ctx context.Context, m *MasterHealth, client redis.UniversalC
 	findEmptyHost(m, client)
 	if findSentinel(ctx, m, client, err, timeout) {
 		return
+	}
+	if cluster, ok := transport.Unwrap(client).(*redis.ClusterClient); ok && transport.TurnedAway(err) {
+		if isProtected(ctx, cluster.Options(), timeout) {
+			err = misconfig.ErrProtectedMode
+		}
 	}
 	switch code := classifyConnError(ctx, client, err, timeout); code {
 	case FindingExpectsTLS:
@@ -53,6 +59,8 @@ func classifyConnError(ctx context.Context, client redis.UniversalClient, err er
 		return FindingLogin
 	case redis.HasErrorPrefix(err, "LOADING"):
 		return FindingLoading
+	case errors.Is(err, misconfig.ErrProtectedMode):
+		return FindingUnreachable
 	case dial.IsErrno(err, syscall.ECONNREFUSED), errors.Is(err, os.ErrNotExist):
 		return FindingRefused
 	case errors.As(err, &dns):
@@ -72,6 +80,19 @@ func classifyConnError(ctx context.Context, client redis.UniversalClient, err er
 		return FindingNoAnswer
 	}
 	return FindingUnreachable
+}
+
+// isProtected reports whether a cluster's first address is in protected mode. It opens its own
+// connection, because go-redis reads the slot map on connections that lack this module's hooks.
+func isProtected(ctx context.Context, o *redis.ClusterOptions, timeout MasterTimeout) bool {
+	if len(o.Addrs) == 0 {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout.probe())
+	defer cancel()
+	p := newProbe(ctx, redis.Options{Addr: o.Addrs[0], TLSConfig: o.TLSConfig}, o.Dialer, timeout)
+	defer p.close()
+	return errors.Is(withReplyTimeout(p.client, timeout).Ping(ctx).Err(), misconfig.ErrProtectedMode)
 }
 
 func isTimeout(err error) bool {

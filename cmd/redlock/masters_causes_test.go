@@ -1,0 +1,168 @@
+//go:build unix
+
+package main
+
+import (
+	"context"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorumlock/quorumlock/internal/child"
+	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+// startConfigured starts a redis-server with these settings, and returns its address.
+func startConfigured(t *testing.T, settings string, flags ...string) (addr string) {
+	t.Helper()
+	addr = testnet.UnusedAddr(t)
+	_, port, err := net.SplitHostPort(addr)
+	require.NoError(t, err)
+	file := filepath.Join(t.TempDir(), "redis.conf") // a Sentinel needs a file that it can rewrite
+	require.NoError(t, os.WriteFile(file, []byte("bind 127.0.0.1\nport "+port+"\n"+settings+"\n"), 0o600))
+
+	var log sharedOutput
+	cmd := exec.Command(testenv.RedisServer(t), append([]string{file}, flags...)...)
+	cmd.Dir, cmd.Stdout = filepath.Dir(file), &log
+	process, err := child.Start(cmd)
+	require.NoError(t, err)
+	t.Cleanup(func() {
+		process.Signal(syscall.SIGKILL)
+		<-process.Done()
+	})
+
+	eventually(t, "the server listens", func() bool {
+		return strings.Contains(log.String(), "Ready to accept") || strings.Contains(log.String(), "Sentinel ID")
+	})
+	return addr
+}
+
+// startProtected starts a server in protected mode. It returns the server's own address, and one
+// that relays connections from 127.0.0.2, which Redis 7.0 takes for another machine.
+func startProtected(t *testing.T, settings string, flags ...string) (local, remote string) {
+	t.Helper()
+	const otherMachine = "127.0.0.2"
+	testnet.NeedLoopback(t, otherMachine)
+	local = startConfigured(t, "protected-mode yes\n"+settings, flags...)
+	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(otherMachine)}}
+
+	conn, err := dialer.Dial("tcp", local)
+	require.NoError(t, err)
+	defer conn.Close()
+	io.WriteString(conn, "PING\r\n")
+	reply := make([]byte, len("+PONG"))
+	_, err = io.ReadFull(conn, reply)
+	require.NoError(t, err)
+	if string(reply) == "+PONG" {
+		t.Skip("this version of Redis does not apply protected mode to " + otherMachine)
+	}
+
+	return local, testnet.Serve(t, func(client net.Conn) {
+		server, err := dialer.Dial("tcp", local)
+		if err != nil {
+			return
+		}
+		go func() {
+			io.Copy(server, client)
+			server.Close()
+		}()
+		io.Copy(client, server)
+	})
+}
+
+// masterCommands has one command line for each way in which a subcommand reaches the masters.
+var masterCommands = []string{
+	"doctor", "doctor --json", "run --key k --wait 0 true", "status k", "status k --json", "list",
+}
+
+func TestCommandsNameProtectedMode(t *testing.T) {
+	t.Parallel()
+	local, remote := startProtected(t, "")
+
+	for _, url := range []string{"redis://" + remote, "redis://:" + secret + "@" + remote + "/1"} {
+		for _, command := range masterCommands {
+			got := executeWithoutLeak(t, envWith(url), strings.Fields(command)...)
+
+			assert.NotZero(t, got.status, got.String())
+			assert.Contains(t, got.output(), "is in protected mode", got.String())
+		}
+	}
+	executeDoctor(envWith(remote), "--json").assertExit(t, exitCritical, `"unreachable"`, protectedAdvice)
+
+	// The remedy works.
+	admin := redis.NewClient(&redis.Options{Addr: local})
+	defer admin.Close()
+	require.NoError(t, admin.ConfigSet(bounded(t), "requirepass", secret).Err())
+	execute(envWith("redis://:"+secret+"@"+remote), "run", "--key=k", "true").assertExit(t, 0)
+}
+
+func TestClientNamesProtectedMode(t *testing.T) {
+	t.Parallel()
+	_, remote := startProtected(t, "")
+	open := func(t *testing.T, master redis.UniversalClient) *redlock.Client {
+		t.Cleanup(func() { master.Close() })
+		locks, err := redlock.New([]redis.UniversalClient{master}, withLongTimeout(time.Minute)...)
+		require.NoError(t, err)
+		t.Cleanup(func() { locks.Close() })
+		return locks
+	}
+	plain := func(t *testing.T) *redlock.Client { return open(t, redis.NewClient(&redis.Options{Addr: remote})) }
+
+	calls := map[string]func(*testing.T, context.Context) error{
+		"Connect": func(_ *testing.T, ctx context.Context) error {
+			_, err := redlock.Connect(ctx, []string{"redis://" + remote}, withLongTimeout(time.Minute)...)
+			return err
+		},
+		"Start": func(t *testing.T, ctx context.Context) error { return plain(t).Start(ctx) },
+		"Check": func(t *testing.T, ctx context.Context) error {
+			_, err := plain(t).Check(ctx)
+			return err
+		},
+		"TryAcquire without Start": func(t *testing.T, ctx context.Context) error {
+			_, err := plain(t).TryAcquire(ctx, "k")
+			return err
+		},
+		"Start with a cluster client": func(t *testing.T, ctx context.Context) error {
+			return open(t, redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{remote}})).Start(ctx)
+		},
+	}
+	for name, call := range calls {
+		t.Run(name, func(t *testing.T) {
+			err := call(t, bounded(t))
+
+			require.ErrorIs(t, err, redlock.ErrNoQuorum)
+			assert.ErrorContains(t, err, "is in protected mode")
+		})
+	}
+}
+
+func TestCommandsNameProtectedModeInASentinelGroup(t *testing.T) {
+	t.Parallel()
+	_, master := startProtected(t, "")
+	local, remote := startProtected(t, "sentinel monitor main "+hostAndPort(master)+" 2", "--sentinel")
+
+	tests := []struct{ name, sentinel, cause, advice string }{
+		{name: "master", sentinel: local, cause: "is in protected mode", advice: protectedGroupAdvice},
+		{name: "Sentinel", sentinel: remote, cause: "this Sentinel is in protected mode", advice: protectedSentinelAdvice},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			env := envWith("redis://" + tt.sentinel + "?master_name=main")
+
+			executeDoctor(env).assertExit(t, exitCritical, tt.cause, tt.advice)
+			execute(env, "run", "--key=k", "true").assertExit(t, exitNoQuorum, tt.cause)
+		})
+	}
+}
