@@ -166,3 +166,48 @@ func TestCommandsNameProtectedModeInASentinelGroup(t *testing.T) {
 		})
 	}
 }
+
+func TestDoctorGivesNoACLAdviceForARenamedCommand(t *testing.T) {
+	t.Parallel()
+	codes := map[string]redlock.FindingCode{
+		"PEXPIRE":   redlock.FindingMissingRights,
+		"TIME":      redlock.FindingMissingRights,
+		"MGET":      redlock.FindingFewRights,
+		"INFO":      redlock.FindingNoInfo,
+		"PUBLISH":   redlock.FindingNoChannels,
+		"SUBSCRIBE": redlock.FindingNoChannels,
+		"SELECT":    redlock.FindingUnreachable,
+	}
+	for command, code := range codes {
+		t.Run(command, func(t *testing.T) {
+			addr := startConfigured(t, "rename-command "+command+" other")
+
+			got := executeDoctor(envWith("redis://"+addr+"/1"), "--json")
+
+			assert.Equal(t, []string{renamedAdvice}, remediesFor(t, got, code), got.String())
+			assert.NotContains(t, got.stdout, "ACL")
+		})
+	}
+}
+
+func TestDoctorSeparatesARenamedCommandFromADeniedOne(t *testing.T) {
+	t.Parallel()
+	addr := startConfigured(t, "rename-command PEXPIRE other\nuser locks on >password ~* +@all -del")
+
+	got := executeDoctor(envWith("redis://locks:password@"+addr), "--json")
+
+	got.assertExit(t, exitCritical, "has renamed or disabled PEXPIRE, which", "this user cannot run DEL, which")
+	assert.Equal(t, []string{renamedAdvice, advice[redlock.FindingMissingRights]},
+		remediesFor(t, got, redlock.FindingMissingRights))
+}
+
+// remediesFor returns the advice for each of the first master's findings that has this code.
+func remediesFor(t *testing.T, doctor result, code redlock.FindingCode) (remedies []string) {
+	t.Helper()
+	for _, f := range decodeJSON[report](t, doctor).Masters[0].Findings {
+		if f.Code == code {
+			remedies = append(remedies, f.Advice)
+		}
+	}
+	return remedies
+}

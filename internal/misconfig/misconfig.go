@@ -48,3 +48,13 @@ func (ProtectedHook) DialHook(next redis.DialHook) redis.DialHook { return next 
 func (ProtectedHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return next
 }
+
+// ErrRenamedCommand matches the errors that [Renamed] returns.
+var ErrRenamedCommand = errors.New("the server has renamed or disabled a command")
+
+// Renamed returns an error that has err's message and also matches [ErrRenamedCommand].
+func Renamed(err error) error { return renamedError{err} }
+
+type renamedError struct{ error }
+
+func (e renamedError) Unwrap() []error { return []error{e.error, ErrRenamedCommand} }

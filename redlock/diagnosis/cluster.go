@@ -27,6 +27,9 @@ func findOtherShards(ctx context.Context, m *MasterHealth, client redis.Universa
 	switch info, err := client.ClusterInfo(ctx).Result(); {
 	case severalShards.MatchString(info):
 		m.addFinding(FindingClusterNode, clusterNodeText)
+	case isUnknownCommand(err):
+		m.addRenamed(FindingClusterMode, "CLUSTER",
+			"so it is unknown whether its Redis Cluster has several shards, in which case this node refuses some locks", err)
 	case transport.IsAnswer(err):
 		m.addFinding(FindingClusterMode,
 			"is a node of a Redis Cluster; if the cluster has several shards, this node refuses some locks (%w)",

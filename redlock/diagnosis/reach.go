@@ -31,6 +31,10 @@ func findConnError(ctx context.Context, m *MasterHealth, client redis.UniversalC
 			err = misconfig.ErrProtectedMode
 		}
 	}
+	if lacksSelect(err) {
+		m.addRenamed(FindingUnreachable, "SELECT", "which is required for any database other than 0", err)
+		return
+	}
 	switch code := classifyConnError(ctx, client, err, timeout); code {
 	case FindingExpectsTLS:
 		m.addFinding(code, "expects TLS, but this client connects without it: its URL must begin with rediss://")
@@ -80,6 +84,12 @@ func classifyConnError(ctx context.Context, client redis.UniversalClient, err er
 		return FindingNoAnswer
 	}
 	return FindingUnreachable
+}
+
+// lacksSelect reports whether the server does not know SELECT. Redis 6.2 quotes the command's name
+// differently from later versions.
+func lacksSelect(err error) bool {
+	return redis.HasErrorPrefix(err, "unknown command 'select'") || redis.HasErrorPrefix(err, "unknown command `select`")
 }
 
 // isProtected reports whether a cluster's first address is in protected mode. It opens its own

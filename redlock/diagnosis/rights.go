@@ -5,6 +5,7 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/redis/go-redis/v9"
@@ -91,8 +92,8 @@ func prefixOf(hooked redis.UniversalClient) func(context.Context) string {
 // readPermissions adds findings for missing ACL permissions, for renamed commands, and for a master
 // that refuses writes. It returns an error if the script failed to run for any other reason.
 func (m *MasterHealth) readPermissions(r *replies, s *Config) error {
-	var missing, optional, refusals []string
-	var reason error
+	var missing, optional, renamed, renamedOptional, refusals []string
+	var reason, unknown error
 	tried := false
 	for _, run := range r.permissions {
 		answer, err := run.withKey.StringSlice()
@@ -114,13 +115,25 @@ func (m *MasterHealth) readPermissions(r *replies, s *Config) error {
 		}
 	}
 	for i := 0; i+1 < len(refusals); i += 2 {
-		switch command, err := refusals[i], errors.New(refusals[i+1]); {
+		command, err := refusals[i], errors.New(refusals[i+1])
+		isOptional := command == "MGET" || command == "PTTL"
+		switch {
 		case m.findRefusal(err) == nil: // not a permission problem; findRefusal added a finding
-		case command == "MGET" || command == "PTTL":
+		case isUnknownCommand(err) && isOptional:
+			renamedOptional, unknown = append(renamedOptional, command), err
+		case isUnknownCommand(err):
+			renamed, unknown = append(renamed, command), err
+		case isOptional:
 			optional = append(optional, command)
 		default:
 			missing, reason = append(missing, command), err
 		}
+	}
+	if len(renamedOptional) > 0 {
+		m.addRenamed(FindingFewRights, strings.Join(renamedOptional, ", "), "so locking takes extra commands", unknown)
+	}
+	if len(renamed) > 0 {
+		m.addRenamed(FindingMissingRights, strings.Join(renamed, ", "), "which locks need", unknown)
 	}
 	if len(optional) > 0 {
 		m.addFinding(FindingFewRights, "this user cannot run %s, so locking takes extra commands; %s",
@@ -136,14 +149,16 @@ func (m *MasterHealth) readPermissions(r *replies, s *Config) error {
 			rule += " +info"
 		}
 	}
-	advice := m.howToAllow(rule)
-	if strings.Contains(reason.Error(), "Unknown") {
-		advice = "remove the matching rename-command from the server's configuration, or from the provider's parameter group"
-	}
 	m.addFinding(FindingMissingRights, "this user cannot run %s, which locks need; %s (%w)",
-		strings.Join(missing, ", "), advice, reason)
+		strings.Join(missing, ", "), m.howToAllow(rule), reason)
 	return nil
 }
+
+// unknownCommand matches a server's reply to a command that it lacks. The wording is different
+// inside a script, where it also depends on the version.
+var unknownCommand = regexp.MustCompile(`(?i)unknown (\w+ )?command`)
+
+func isUnknownCommand(err error) bool { return err != nil && unknownCommand.MatchString(err.Error()) }
 
 // howToAllow returns advice on granting the given ACL rules. Providers that hide CONFIG also hide
 // ACL SETUSER.
@@ -194,8 +209,8 @@ func tryChannels(ctx context.Context, m *MasterHealth, client redis.UniversalCli
 	case <-ctx.Done():
 	case err := <-result:
 		switch {
-		case redis.HasErrorPrefix(err, "unknown command"):
-			m.addFinding(FindingNoChannels, "lacks a command that wakes waiters, so waiters are slow to notice a free lock (%w)", err)
+		case isUnknownCommand(err):
+			m.addRenamed(FindingNoChannels, "a command that wakes waiters", "so waiters are slow to notice a free lock", err)
 		case transport.CauseOf(err) == transport.CauseNoRights && !transport.DeniesSelect(err):
 			m.addFinding(FindingNoChannels, "this user lacks permission to use the channels that wake waiters, so waiters are slow to notice a free lock; "+
 				"%s, with '&quorumlock:*' unless the user has all channels (%w)",
