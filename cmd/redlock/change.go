@@ -69,9 +69,10 @@ func (f *changeFlags) readList(cmd *cobra.Command, current []string) (l masterLi
 
 // A listedMaster is a master in the old or new list.
 type listedMaster struct {
-	url    string // password removed
-	client *redis.Client
-	health redlock.MasterHealth
+	url      string // password removed
+	loneName string // the URL's user name if there is no password for it, and otherwise ""
+	client   *redis.Client
+	health   redlock.MasterHealth
 }
 
 // sameServer reports whether m and other are the same server. It also compares run_ids, because a
@@ -107,9 +108,10 @@ func (d *doctorFlags) examine(ctx context.Context, urls []string, need int) (l e
 	l.quorum = need
 	for i, text := range urls {
 		l.listed = append(l.listed, listedMaster{
-			url:    withoutPassword(text),
-			client: l.connections[i].(*redis.Client),
-			health: l.health.Masters[i],
+			url:      withoutPassword(text),
+			loneName: flags.loneName(text),
+			client:   l.connections[i].(*redis.Client),
+			health:   l.health.Masters[i],
 		})
 	}
 	return l, nil
@@ -126,6 +128,42 @@ func withoutPassword(text string) string {
 	}
 	u.RawQuery = failover.WithoutPassword(u.RawQuery)
 	return u.String()
+}
+
+// loneName returns the user name before the @ of a valid URL, or "" if a password goes with it.
+func (f *masterFlags) loneName(text string) string {
+	u, _ := url.Parse(text)
+	if password, _ := u.User.Password(); password != "" || f.passwordFile != "" {
+		return ""
+	}
+	return u.User.Username()
+}
+
+// userPlaceholder replaces a user name that may be a password.
+const userPlaceholder = "USER"
+
+// hideLoneNames replaces each user name that may be a password without its colon, as in
+// redis://PASSWORD@host, and reports whether there was any. A name is suspect in every URL if one
+// master did not let it in without a password. That includes a master that is down, since it might
+// have refused.
+func hideLoneNames(from, to []listedMaster) bool {
+	suspect := map[string]bool{}
+	for _, m := range slices.Concat(from, to) {
+		accepted := m.health.Reachable && !hasFinding(m.health, redlock.FindingMissingRights)
+		if m.loneName != "" && !accepted {
+			suspect[m.loneName] = true
+		}
+	}
+	for _, list := range [][]listedMaster{from, to} {
+		for i, m := range list {
+			if suspect[m.loneName] {
+				u, _ := url.Parse(m.url)
+				u.User = url.User(userPlaceholder)
+				list[i].url = u.String()
+			}
+		}
+	}
+	return len(suspect) > 0
 }
 
 // planChange checks both master lists and returns a report on the new one, including the migration
@@ -177,6 +215,7 @@ func isOtherList(f redlock.Finding) bool { return f.Code == redlock.FindingOther
 // starting with the first step.
 func (d *doctorFlags) newChangeReport(ctx context.Context, from, to examinedList) *changeReport {
 	c := &changeReport{Steps: []stepReport{}, Obstacles: []string{}, Notes: []string{}}
+	c.hidesUser = hideLoneNames(from.listed, to.listed)
 	for _, m := range slices.Concat(from.listed, to.listed) {
 		for _, f := range m.health.Findings {
 			if f.Code.FaultsList() {

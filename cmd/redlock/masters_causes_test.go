@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -210,4 +211,57 @@ func remediesFor(t *testing.T, doctor result, code redlock.FindingCode) (remedie
 		}
 	}
 	return remedies
+}
+
+func TestCommandsMentionTheColonThatAPasswordLacks(t *testing.T) {
+	t.Parallel()
+	master := startConfigured(t, "requirepass "+secret)
+	sentinel := startConfigured(t, "requirepass "+secret+"\nsentinel monitor main "+hostAndPort(master)+" 2", "--sentinel")
+
+	for _, address := range []string{master, sentinel + "?master_name=main"} {
+		for _, command := range slices.Concat(masterCommands, []string{"doctor --to-quorum 1"}) {
+			got := executeWithoutLeak(t, envWith("redis://"+secret+"@"+address), strings.Fields(command)...)
+
+			assert.NotZero(t, got.status, got.String())
+			assert.Contains(t, got.output(), ":PASSWORD@host", got.String())
+		}
+	}
+}
+
+func TestDoctorHidesOnlyAUserNameThatMayBeAPassword(t *testing.T) {
+	t.Parallel()
+	locked := startConfigured(t, "requirepass "+secret+"\nuser locks on >password ~* +@all")
+	open, other, down := startConfigured(t, ""), startConfigured(t, ""), testnet.UnusedAddr(t)
+
+	tests := []struct {
+		name, user, from string
+		flags            []string
+		wantUser         string
+	}{
+		{name: "failed login", user: secret, from: locked, wantUser: "USER"},
+		{name: "master that is down", user: secret, from: down, wantUser: "USER"},
+		{name: "no login needed", user: "locks", from: other, wantUser: "locks"},
+		{name: "wrong password in the URL", user: "locks:wrong", from: locked, wantUser: "locks"},
+		{
+			name: "password file", user: "locks", from: locked, wantUser: "locks",
+			flags: []string{"--password-file", fileWith(t, "password")},
+		},
+		{
+			name: "wrong password file", user: "locks", from: locked, wantUser: "locks",
+			flags: []string{"--password-file", fileWith(t, "wrong")},
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			env := envWith("redis://" + tt.user + "@" + tt.from)
+			for _, format := range []string{"--json=false", "--json"} {
+				args := append([]string{"doctor", format, "--to", "redis://" + tt.user + "@" + open}, tt.flags...)
+
+				got := executeWithoutLeak(t, env, args...)
+
+				assert.Contains(t, got.stdout, "redis://"+tt.wantUser+"@"+tt.from)
+				assert.Contains(t, got.stdout, "redis://"+tt.wantUser+"@"+open)
+			}
+		})
+	}
 }

@@ -13,7 +13,9 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/dial"
+	"github.com/quorumlock/quorumlock/internal/failover"
 	"github.com/quorumlock/quorumlock/internal/keyspace"
+	"github.com/quorumlock/quorumlock/internal/misconfig"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
@@ -96,11 +98,14 @@ func describeAnswer(err error, addr, permissions string, timeout time.Duration) 
 	if transport.DeniesSelect(err) {
 		permissions = "+select"
 	}
+	_, fromSentinels := errors.AsType[*failover.Error](err) // such an error has its own remedy
 	switch {
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):
 		return fmt.Sprintf("no answer within %v", timeout)
 	case transport.CauseOf(err) == transport.CauseNoRights:
 		return fmt.Sprintf("this user needs ACL SETUSER <user> %s: %s", permissions, text)
+	case transport.CauseOf(err) == transport.CauseNoPassword && !fromSentinels:
+		return fmt.Sprintf("requires a password; %s (%s)", misconfig.MissingColon, text)
 	}
 	return text
 }

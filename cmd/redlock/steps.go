@@ -18,7 +18,8 @@ type changeReport struct {
 	Obstacles []string     `json:"obstacles"`         // reasons the change must not begin
 	Notes     []string     `json:"notes"`
 
-	times change.Times
+	times     change.Times
+	hidesUser bool // some URLs have userPlaceholder for their user name
 }
 
 // A stepReport describes one step of the plan, which is a single rolling deployment.
@@ -112,6 +113,10 @@ The URLs have no passwords: add yours, or use --password-file.
 func (c *changeReport) print(w io.Writer) {
 	if len(c.Steps) > 0 {
 		fmt.Fprint(w, stepRules)
+		if c.hidesUser {
+			fmt.Fprintf(w, "%s replaces a user name that has no password, because it may be a password that lacks its colon.\n",
+				userPlaceholder)
+		}
 	}
 	for i, step := range c.Steps {
 		urls := shellWord(strings.Join(step.Masters, ","))

@@ -70,6 +70,9 @@ func (s *sentinel) masterAddr(ctx context.Context) (string, error) {
 		return "", configError("unknown master_name")
 	case isUnknownCommand(err):
 		return "", configError("this server is not a Sentinel, but a URL with master_name must list Sentinel addresses")
+	case redis.HasErrorPrefix(err, "NOAUTH") && s.group.Username != "":
+		return "", fmt.Errorf("this Sentinel requires a password, but the client has only a user name; %s (%w)",
+			misconfig.MissingColon, err)
 	case redis.HasErrorPrefix(err, "NOAUTH"):
 		return "", fmt.Errorf("this Sentinel requires a password, but the client has no Sentinel password (%w)", err)
 	case redis.HasErrorPrefix(err, "WRONGPASS"):

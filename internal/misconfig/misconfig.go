@@ -20,6 +20,11 @@ var (
 		"set the same requirepass on every Sentinel, and put :PASSWORD@ before the host in the URL")
 )
 
+// MissingColon is the hint for a login that had no password. redis-cli reads redis://TEXT@host as a
+// password, whereas go-redis reads it as a user name. The hint has no scheme, because redaction
+// would remove the example.
+const MissingColon = "a password in a URL needs a colon before it, as in :PASSWORD@host, or it is read as a user name"
+
 // IsProtectedReply reports whether err is the reply that a server in protected mode sends before it
 // closes the connection.
 func IsProtectedReply(err error) bool {

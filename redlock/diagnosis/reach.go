@@ -40,6 +40,11 @@ func findConnError(ctx context.Context, m *MasterHealth, client redis.UniversalC
 		m.addFinding(code, "expects TLS, but this client connects without it: its URL must begin with rediss://")
 	case FindingExpectsNoTLS:
 		m.addFinding(code, "does not use TLS on this port, but this client does: its URL must begin with redis:// or use a different port")
+	case FindingLogin:
+		if transport.CauseOf(err) == transport.CauseNoPassword && hasUsername(client) {
+			err = fmt.Errorf("requires a password, but this client has only a user name; %s (%w)", misconfig.MissingColon, err)
+		}
+		m.addFinding(code, "%w", err)
 	case FindingNoAnswer:
 		m.addFinding(code, "%w", transport.TooLate(timeout.answer()))
 	case FindingUnknownHost:
@@ -84,6 +89,16 @@ func classifyConnError(ctx context.Context, client redis.UniversalClient, err er
 		return FindingNoAnswer
 	}
 	return FindingUnreachable
+}
+
+func hasUsername(client redis.UniversalClient) bool {
+	switch c := transport.Unwrap(client).(type) {
+	case *redis.Client:
+		return c.Options().Username != ""
+	case *redis.ClusterClient:
+		return c.Options().Username != ""
+	}
+	return false
 }
 
 // lacksSelect reports whether the server does not know SELECT. Redis 6.2 quotes the command's name
