@@ -163,7 +163,7 @@ func TestCommandsNameProtectedModeInASentinelGroup(t *testing.T) {
 			env := envWith("redis://" + tt.sentinel + "?master_name=main")
 
 			executeDoctor(env).assertExit(t, exitCritical, tt.cause, tt.advice)
-			execute(env, "run", "--key=k", "true").assertExit(t, exitNoQuorum, tt.cause)
+			execute(env, "run", "--key=k", "--wait=0", "true").assertExit(t, exitNoQuorum, tt.cause)
 		})
 	}
 }

@@ -26,10 +26,11 @@ func findConnError(ctx context.Context, m *MasterHealth, client redis.UniversalC
 	if findSentinel(ctx, m, client, err, timeout) {
 		return
 	}
-	if cluster, ok := transport.Unwrap(client).(*redis.ClusterClient); ok && transport.TurnedAway(err) {
-		if isProtected(ctx, cluster.Options(), timeout) {
-			err = misconfig.ErrProtectedMode
-		}
+	// A cluster client strips the net.OpError by which TurnedAway recognizes a closed connection.
+	turnedAway := transport.TurnedAway(err) || errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)
+	cluster, isCluster := transport.Unwrap(client).(*redis.ClusterClient)
+	if isCluster && turnedAway && isProtected(ctx, cluster.Options(), timeout) {
+		err = misconfig.ErrProtectedMode
 	}
 	if lacksSelect(err) {
 		m.addRenamed(FindingUnreachable, "SELECT", "which is required for any database other than 0", err)
