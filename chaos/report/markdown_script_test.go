@@ -19,7 +19,7 @@ const (
 	readmeBottom = "<!-- end of the table -->\n\n## Next\n"
 )
 
-// makeResults runs .ci/results on r in a temporary folder, with the given shell commands in place
+// makeResults runs internal/scripts/results on r in a temporary folder, with the given shell commands in place
 // of the properties. It returns a function that reads a page from that folder.
 func makeResults(t *testing.T, r Results, properties string) (read func(page string) string, err error) {
 	t.Helper()
@@ -30,7 +30,7 @@ func makeResults(t *testing.T, r Results, properties string) (read func(page str
 	folder := t.TempDir()
 	files := map[string]string{
 		// These stand in for the programs and results that the script needs.
-		".ci/properties":              "#!/bin/sh\n" + properties,
+		"internal/scripts/properties": "#!/bin/sh\n" + properties,
 		"out/chaos":                   "#!/bin/sh\ncat out/report.md",
 		"out/report.md":               render(t, r.Markdown),
 		"out/timeline-fencing.svg":    "the twin",
@@ -47,7 +47,7 @@ func makeResults(t *testing.T, r Results, properties string) (read func(page str
 		require.NoError(t, os.WriteFile(path, []byte(text), 0o755))
 	}
 
-	script, err := os.ReadFile("../../.ci/results")
+	script, err := os.ReadFile("../../internal/scripts/results")
 	require.NoError(t, err)
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", string(script))
 	cmd.Dir = folder

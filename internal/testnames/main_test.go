@@ -19,9 +19,9 @@ func problemsWith(t *testing.T, file, content string) []string {
 	})
 	require.NoError(t, err)
 
-	quick, err := parseTarget("test", ".ci/test '...'")
+	quick, err := parseTarget("test", "internal/scripts/test '...'")
 	require.NoError(t, err)
-	full, err := parseTarget("test-full", ".ci/test 'lock/...' -tags full -run '^TestFull'")
+	full, err := parseTarget("test-full", "internal/scripts/test 'lock/...' -tags full -run '^TestFull'")
 	require.NoError(t, err)
 
 	return check(repo, []target{quick, full})

@@ -44,8 +44,8 @@ func readTargets() (targets []target, err error) {
 }
 
 var (
-	// testCommand matches ".ci/test 'PACKAGES' FLAGS" and "go test ./PACKAGE FLAGS".
-	testCommand = regexp.MustCompile(`(?:\.ci/test|go test) ('[^']*'|\./\S+)(.*)`)
+	// testCommand matches "internal/scripts/test 'PACKAGES' FLAGS" and "go test ./PACKAGE FLAGS".
+	testCommand = regexp.MustCompile(`(?:internal/scripts/test|go test) ('[^']*'|\./\S+)(.*)`)
 	tagsFlag    = regexp.MustCompile(` -tags (\S+)`)
 	runFlag     = regexp.MustCompile(` -run '?([^' ]+)`)
 )

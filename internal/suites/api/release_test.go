@@ -33,7 +33,7 @@ func TestPackagesKeepTheAPIOfTheLastRelease(t *testing.T) {
 // importableModules returns the folders of all modules that are not internal. It skips the test if
 // their dependencies have not been downloaded.
 func importableModules(t *testing.T) []string {
-	nested, err := exec.Command(root + "/.ci/modules").Output()
+	nested, err := exec.Command(root + "/internal/scripts/modules").Output()
 	require.NoError(t, err)
 
 	modules := []string{root}

@@ -140,7 +140,7 @@ func publish(t *testing.T) {
 		mustRun(t, snapshot, `git -C "$SOURCE" archive HEAD | tar -x
 			git init -b main
 			commit() { git add -A && git -c user.name=test -c user.email=test@example.com commit --no-gpg-sign -m "$1"; }
-			commit snapshot && .ci/pin move && commit pin`)
+			commit snapshot && internal/scripts/pin move && commit pin`)
 		t.Setenv("SOURCE", snapshot)
 	}
 

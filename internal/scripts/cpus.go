@@ -1,3 +1,5 @@
+//go:build ignore
+
 // Command cpus prints the number of usable CPUs. Unlike nproc, it honors a container's CPU quota.
 package main
 
