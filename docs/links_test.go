@@ -40,7 +40,7 @@ func TestLinksInPagesResolve(t *testing.T) {
 }
 
 func TestMentionsOfPagesInCodeResolve(t *testing.T) {
-	files := append(filesEndingIn(t, ".go", ".lua", ".py", ".js", ".tmpl", ".yml", ".yaml"), "Makefile")
+	files := append(filesEndingIn(t, ".go", ".lua", ".py", ".js", ".tmpl", ".yml", ".yaml", ".mk"), "Makefile")
 	checked := 0
 	for _, file := range files {
 		for line := range strings.Lines(readFile(t, file)) {

@@ -1,0 +1,83 @@
+# The variables that users pass to make, with their defaults, and what several recipes share.
+# `make help` prints the lines that start with ##.
+
+##@ Variables
+##   chaos
+##     NODES=auto|docker|process|embedded, or redis://...,redis://... for 1 to 7 existing masters
+##     SCENARIO=, SCHEME=, GUARD=, RESOURCE=memory|file|redis|postgres
+##     OUT=out is the folder for results.json and report.html
+##     LOCK='python3 my_lock.py' runs the scenarios with your own lock (docs/harness/your-lock.md)
+##     PEERS=all, or a comma-separated list, runs them with locks from other libraries and systems
+NODES ?= auto
+OUT ?= out
+
+##   chaos and odds
+##     PRESET=jobs|cron|leader|records|hot
+##     your answers: DATA=no|database|yes|unguarded GO_ON=no|failover|yes|two COST=50
+##     your numbers, such as LEASE=30s (or TTL=30s) WORK=2s RATE=6/min NAMES=1 CLIENTS=4 PAUSE=1min
+##       (out/chaos odds --help lists them all)
+##     PAUSES=10m measures pauses in an idle process for that long, and then in a busy one
+NUMBERS := PRESET DATA GO_ON COST SERVER_COST SHAPE LOSERS NAMES DUPLICATES \
+	LEASE WORK RATE CLIENTS ROUND_TRIP LAG MASTERS PAUSE CLOCK_STEP RESTART OUTAGE DOWN_AFTER FSYNC SEED \
+	RESTARTS_PER_YEAR POWER_LOSSES_PER_YEAR DEATHS_PER_YEAR CUTS_PER_YEAR CLOCK_JUMPS_PER_YEAR \
+	PARTITION_RESTARTS_PER_YEAR PAUSES_PER_YEAR ROLLING_RESTARTS_PER_YEAR ALL_CLOCK_JUMPS_PER_YEAR
+
+##   odds
+##     SIMULATE=1 checks the formulas against a simulation of your workload
+
+##   properties
+##     NODES=auto|docker|process|embedded, and SEED= to generate different faults
+SEED ?= 0
+
+##   soak
+##     MINUTES=15, NODES=, SCHEME=redlock, GUARD=reads+writes, CLIENTS=8, SEED=, OUT=
+MINUTES ?= 15
+CLIENTS ?= 8
+
+##   search
+##     SCHEME=, FAULT=, GUARD=, WORKLOAD=, SCHEDULES=700, TIME=1h, SEED=, SHARD=i/n, OUT=
+SCHEDULES ?= 700
+TIME ?= 0
+SHARD ?= 0/1
+
+##   replay
+##     PLAN='...', or SCHEME=, FAULT=, GUARD= and SEED=
+
+##   up and down
+##     COMPOSE='docker compose'
+COMPOSE = internal/scripts/compose
+
+##   test
+##     PACKAGES='redlock cmd/chaos'
+PACKAGES = $(ROOT)
+
+##   test-servers
+##     SERVERS='redis-server /opt/bin/valkey-server'
+SERVERS ?= redis-server
+
+##@ Environment
+##   REDLOCK_REDIS_SERVER names the binary for process masters (default: redis-server or valkey-server).
+##   REDLOCK_REDIS_IMAGE names the image for container masters. The default is an image built from
+##     the local redis-server (Linux only), falling back to redis:7.4.
+##   QUORUMLOCK_PULL=1 lets the tests pull that image.
+
+# What several recipes share.
+
+# $(call quote,TEXT) expands to TEXT as a single shell word.
+quote = '$(subst ','\'',$(1))'
+out = $(call quote,$(patsubst ~/%,$(HOME)/%,$(OUT)))
+pauses = $(if $(PAUSES),--pauses '$(PAUSES)')
+
+# numbers expands to a flag for each of NUMBERS that is set on make's command line. It ignores the
+# environment, which may use a name such as DATA for something else.
+numbers = $(ttl) $(foreach name,$(NUMBERS),$(call flag,$(name),$(name)))
+given = $(filter command,$(origin $(1)))
+# $(call flag,NAME,VARIABLE) expands to --name and the variable's value, if it is given.
+flag = $(if $(call given,$(2)),--$(shell echo $(1) | tr A-Z_ a-z-) $(call quote,$($(2))))
+# TTL is an alias for LEASE, because the library and the redlock command use that term.
+ttl = $(if $(and $(call given,TTL),$(call given,LEASE)),$(warning LEASE overrides TTL),$(call flag,LEASE,TTL))
+
+# Build tags decide which tests are left out. The slowest packages come first so they start early.
+ROOT = cmd/... redlock/... ...
+ADAPTERS = $(dir $(wildcard redlock/*/go.mod))
+TEST = internal/scripts/progress 'Compiling and running the tests' internal/scripts/test '$(PACKAGES)'
