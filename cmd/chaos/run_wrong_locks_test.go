@@ -1,7 +1,8 @@
 //go:build unix && !race && (long || full)
 
 // Some of these bugs show only as a difference of one millisecond, which the race detector's
-// overhead hides. In make test-race, TestRunDoesNotBlameACorrectLock runs the same scenarios.
+// overhead hides. TestRunDoesNotBlameACorrectLock runs the same scenarios in make test-race, but CI
+// skips it under the race detector to save time. So run that target yourself after changing them.
 
 package main
 
