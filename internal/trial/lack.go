@@ -9,7 +9,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/suite/cmdline"
-	"github.com/quorumlock/quorumlock/internal/cure"
+	"github.com/quorumlock/quorumlock/internal/prereq"
 )
 
 // A Lack explains why real masters lack a capability on this machine and what the user can do about
@@ -24,22 +24,22 @@ type Lack struct {
 
 func (l *Lack) Error() string { return l.Cause + ". " + l.Advice }
 
-// lackOf builds a Lack from err. A [cure.Error] supplies its own cause and possibly a fix. Without
+// lackOf builds a Lack from err. A [prereq.Error] supplies its own cause and possibly a fix. Without
 // a fix, the advice is to install a server or, if one is already installed, to rerun with the given
 // settings to see the full error.
 func lackOf(cause string, err error, settings ...string) *Lack {
 	const run, maxRunes = "To use only real Redis, run: ", 110
-	known, ok := errors.AsType[*cure.Error](err)
+	known, ok := errors.AsType[*prereq.Error](err)
 	if ok {
 		cause = known.Error() // not truncated, because Docker puts the reason last
 	} else if runes := []rune(collapseSpace(cause)); len(runes) > maxRunes {
 		cause = string(runes[:maxRunes]) + "..."
 	}
 	l := &Lack{Cause: collapseSpace(cause), fixesCause: ok && known.Command != ""}
-	switch install := cure.Install(cure.Redis); {
+	switch install := prereq.Install(prereq.Redis); {
 	case l.fixesCause:
 		l.Advice = run + known.Command
-	case cure.Find("redis-server", "valkey-server", os.Getenv("REDLOCK_REDIS_SERVER")) != "":
+	case prereq.Find("redis-server", "valkey-server", os.Getenv("REDLOCK_REDIS_SERVER")) != "":
 		l.Advice = "To see the whole error, run: " + cmdline.Suggest("run", settings...)
 	case install != "":
 		l.Advice = run + install

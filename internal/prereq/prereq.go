@@ -1,6 +1,6 @@
-// Package cure suggests commands that the current user can run to satisfy the harness's missing
+// Package prereq suggests commands that the current user can run to satisfy the harness's missing
 // prerequisites.
-package cure
+package prereq
 
 import (
 	"os"
