@@ -27,8 +27,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/suite/cmdline"
 	"github.com/quorumlock/quorumlock/internal/await"
 	"github.com/quorumlock/quorumlock/internal/nodes"
+	"github.com/quorumlock/quorumlock/internal/probe"
 	"github.com/quorumlock/quorumlock/internal/testenv"
-	"github.com/quorumlock/quorumlock/internal/trial"
 )
 
 var (
@@ -239,7 +239,7 @@ var openServers = sync.OnceValue(func() (err error) {
 // master until one does, or none is left.
 func fallBackUntilClockJumps(s *servers) (*servers, error) {
 	for len(s.Next) > 0 {
-		unsupported := trial.Clock(context.Background(), s.Pool)
+		unsupported := probe.Clock(context.Background(), s.Pool)
 		if unsupported == nil {
 			break
 		}

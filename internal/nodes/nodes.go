@@ -18,8 +18,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/kinds"
 	"github.com/quorumlock/quorumlock/internal/child"
+	"github.com/quorumlock/quorumlock/internal/probe"
 	"github.com/quorumlock/quorumlock/internal/spelling"
-	"github.com/quorumlock/quorumlock/internal/trial"
 )
 
 // Masters is the pool of masters for a run, together with their working folder.
@@ -75,16 +75,16 @@ func Open(ctx context.Context, w io.Writer, want string, candidates []masters.Ki
 
 // chooseKind returns the kind of master selected by a --nodes value. For "auto", it tries the
 // candidates in order.
-func chooseKind(ctx context.Context, want string, candidates []masters.Kind) (trial.Choice, error) {
+func chooseKind(ctx context.Context, want string, candidates []masters.Kind) (probe.Choice, error) {
 	if IsAuto(want) {
-		return trial.First(ctx, candidates)
+		return probe.First(ctx, candidates)
 	}
 	kind, about, err := kinds.Choose(ctx, want)
-	choice := trial.Choice{Kind: kind, About: about}
+	choice := probe.Choice{Kind: kind, About: about}
 	if kind == docker.Kind {
 		// The trial is only needed to find a folder that Docker can mount. If it fails, the run
 		// itself will report the full error.
-		choice, _ = trial.Kind(ctx, kind)
+		choice, _ = probe.Kind(ctx, kind)
 	}
 	return choice, err
 }

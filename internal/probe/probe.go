@@ -1,6 +1,6 @@
-// Package trial determines what masters can do on this machine by trying each operation once. An
+// Package probe determines what masters can do on this machine by trying each operation once. An
 // installed binary or a responsive container engine may still be unable to run a server.
-package trial
+package probe
 
 import (
 	"context"
