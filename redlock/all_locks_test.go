@@ -15,7 +15,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock"
-	"github.com/quorumlock/quorumlock/redlock/internal/carried"
+	"github.com/quorumlock/quorumlock/redlock/internal/lockctx"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
@@ -132,10 +132,10 @@ func TestLocksMarkOnlyTheTokensOfReadersAsShared(t *testing.T) {
 	writer := mustAcquireAll(t, t.Context(), client, "w")
 
 	for _, l := range readers.Locks() {
-		shared, _ := readers.Context().Value(carried.SharedToken(l.Token())).(bool)
+		shared, _ := readers.Context().Value(lockctx.SharedToken(l.Token())).(bool)
 		assert.True(t, shared, "token of %q", l.Name())
 	}
-	assert.Nil(t, writer.Context().Value(carried.SharedToken(outer.Token())))
+	assert.Nil(t, writer.Context().Value(lockctx.SharedToken(outer.Token())))
 }
 
 func TestLocksAreReleasedInReverseOrderOfTheirNames(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/redlock"
-	"github.com/quorumlock/quorumlock/redlock/internal/carried"
+	"github.com/quorumlock/quorumlock/redlock/internal/lockctx"
 )
 
 // Bind derives a context from the caller's context that is also canceled when the lock is lost or released. The
@@ -67,7 +67,7 @@ func TestBindCarriesItsOwnAndTheCallersLocks(t *testing.T) {
 		ctx, _ := held.Bind(outer.Context())
 
 		var guarded []string
-		for _, l := range carried.Locks(ctx) {
+		for _, l := range lockctx.Locks(ctx) {
 			guarded = append(guarded, l.Name)
 		}
 		for _, name := range []string{"outer", "b"} {
@@ -119,9 +119,9 @@ func TestBindShowsEachKindOfLockToTheGuards(t *testing.T) {
 				ctx, _ := binding.held.Bind(t.Context())
 
 				l := binding.wantLock
-				want := []carried.Lock{{Name: l.Name(), Slot: l.Slot(), Token: l.Token()}}
-				assert.Equal(t, want, carried.Locks(ctx))
-				isReader := ctx.Value(carried.SharedToken(l.Token())) != nil
+				want := []lockctx.Lock{{Name: l.Name(), Slot: l.Slot(), Token: l.Token()}}
+				assert.Equal(t, want, lockctx.Locks(ctx))
+				isReader := ctx.Value(lockctx.SharedToken(l.Token())) != nil
 				assert.Equal(t, test.wantReader, isReader, "whether the token of %q is marked as shared", l.Name())
 			}
 		}))

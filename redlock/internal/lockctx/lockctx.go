@@ -1,5 +1,5 @@
-// Package carried lets package fence see which locks a context carries.
-package carried
+// Package lockctx lets package fence see which locks a context carries.
+package lockctx
 
 import "context"
 
