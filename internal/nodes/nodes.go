@@ -82,7 +82,7 @@ func chooseKind(ctx context.Context, want string, candidates []masters.Kind) (pr
 	kind, about, err := kinds.Choose(ctx, want)
 	choice := probe.Choice{Kind: kind, About: about}
 	if kind == docker.Kind {
-		// The trial is only needed to find a folder that Docker can mount. If it fails, the run
+		// The probe is only needed to find a folder that Docker can mount. If it fails, the run
 		// itself will report the full error.
 		choice, _ = probe.Kind(ctx, kind)
 	}

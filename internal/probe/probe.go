@@ -16,13 +16,13 @@ import (
 	"github.com/quorumlock/quorumlock/internal/child"
 )
 
-// timeout limits the trial of one master, which normally takes a tenth of a second for a process
+// timeout limits the probe of one master, which normally takes a tenth of a second for a process
 // and a few seconds for a container.
 const timeout = 30 * time.Second
 
 var errTimeout = fmt.Errorf("no reply within %v", timeout)
 
-// A Choice is a kind of master together with the results of its trial.
+// A Choice is a kind of master together with the results of its probe.
 type Choice struct {
 	Kind    masters.Kind
 	About   string // description of what the masters run on
@@ -88,7 +88,7 @@ func Kind(ctx context.Context, kind masters.Kind) (Choice, *Lack) {
 	return choice, nil
 }
 
-// A step is a stage of a trial, phrased as a verb to fit "cannot ... a master".
+// A step is a stage of a probe, phrased as a verb to fit "cannot ... a master".
 type step string
 
 const starting step = "start"
