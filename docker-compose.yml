@@ -12,6 +12,9 @@ x-master: &master
   # that matches nothing and later creates a file with that literal name, so the image needs no
   # shell. `make up` sets REDLOCK_REDIS_CONFIG=/data/redis*.conf, except on Redis 6.2, which does
   # not support globs.
+  #
+  # Do not run CONFIG REWRITE on the official Redis 8 image. The server would then load each module
+  # twice, and fail to restart.
   command: >
     redis-server ${REDLOCK_REDIS_CONFIG-}
     --appendonly yes
