@@ -9,7 +9,6 @@ package chaos_test
 
 import (
 	"fmt"
-	"slices"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -79,72 +78,4 @@ func prunedIfScript[Case, Run any](execute func(Case) Run, breaks func(Run) bool
 	runBreaks := any(breaks).(func(run) bool)
 	originalRun := any(original).(run)
 	return any(shortestPruned(executeScript, runBreaks, shrunkRun, originalRun)).(Run)
-}
-
-// shortestPruned prunes a counterexample both as rapid shrank it and as rapid found it, and returns
-// the shorter result. rapid may have replaced a partition with extra steps that shift the timing.
-func shortestPruned(execute func(script) run, breaks func(run) bool, shrunk, original run) run {
-	shrunk = prunedRun(execute, breaks, shrunk)
-	original = prunedRun(execute, breaks, original)
-	if len(original.script.steps) < len(shrunk.script.steps) {
-		return original
-	}
-	return shrunk
-}
-
-// prunedRun prunes the script of a failed run, and returns the shortest run that still fails.
-func prunedRun(execute func(script) run, breaks func(run) bool, failed run) run {
-	shortest := failed
-	failed.script.prune(func(s script) bool {
-		r := execute(s)
-		if !breaks(r) {
-			return false
-		}
-		shortest = r
-		return true
-	})
-	return shortest
-}
-
-// prune removes steps and partitions while the script still breaks the property, so the last script
-// for which breaks returns true is the shortest. It is needed because rapid cannot shrink a script
-// below the generator's minimum length.
-func (s script) prune(breaks func(script) bool) {
-	for _, smaller := range s.smaller() {
-		if breaks(smaller) {
-			smaller.prune(breaks)
-			return
-		}
-	}
-}
-
-// smaller returns the candidates for pruning: prefixes of the script, and copies with one step, two
-// steps or one partitioned master removed. Pairs are included because an acquisition can often be
-// removed only together with its release.
-func (s script) smaller() (all []script) {
-	for length := 1; length < len(s.steps); length *= 2 {
-		all = append(all, script{cuts: s.cuts, faulty: s.faulty, steps: s.steps[:length]})
-	}
-	for i := range s.steps {
-		all = append(all, s.withoutStep(i))
-	}
-	for i := range s.steps {
-		for earlier := range i {
-			all = append(all, s.withoutStep(i).withoutStep(earlier))
-		}
-	}
-	for client, cuts := range s.cuts {
-		for i := range cuts {
-			healed := s
-			healed.cuts[client] = slices.Concat(cuts[:i], cuts[i+1:])
-			all = append(all, healed)
-		}
-	}
-	return all
-}
-
-// withoutStep returns a copy of the script without step i.
-func (s script) withoutStep(i int) script {
-	s.steps = slices.Concat(s.steps[:i], s.steps[i+1:])
-	return s.renumbered()
 }

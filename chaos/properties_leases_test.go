@@ -11,8 +11,6 @@ import (
 	"slices"
 	"time"
 
-	"pgregory.net/rapid"
-
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
@@ -24,11 +22,6 @@ const (
 	// lastMoment is the lease time left after longWork, enough for one attempt by the other client.
 	lastMoment = 20 * time.Millisecond
 )
-
-// leaseScripts generates scripts with the faults that a valid lease must tolerate.
-func leaseScripts() *rapid.Generator[script] {
-	return scriptsOfAtLeast(manySteps, fiveMasters, longWork, slowClock, shortPauseInAcquire, longPauseInAcquire)
-}
 
 // simulateLeases runs one of leaseScripts on five simulated masters.
 func simulateLeases(s script) run {
