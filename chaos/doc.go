@@ -32,7 +32,7 @@
 // effect, for example by comparing the master's TIME before and after a clock jump. Otherwise the
 // run is [Inconclusive].
 //
-// # How a property is judged
+// # How a run is checked
 //
 // A run records a [History] of what an observer and the resource saw. The checker, check.Judge,
 // reads only that history, and never trusts a client's own claims. It counts an overlap if two
@@ -43,5 +43,5 @@
 // A script tests one timing, so a run that [Holds] is not a proof. Package sim also searches random
 // timings of each fault, and prints each failure as a one-line plan, which make replay reproduces.
 // In properties_test.go (make properties), rapid generates whole scripts, which then run both in
-// the simulation and on real servers.
+// the simulation and on real servers. Their generators and rules are in internal/property.
 package chaos
