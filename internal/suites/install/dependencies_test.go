@@ -3,11 +3,14 @@
 package install
 
 import (
+	"go/parser"
+	"go/token"
 	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -47,6 +50,57 @@ func TestOnlyTestsDependOnTestify(t *testing.T) {
 			assert.Empty(t, testify.FindAllString(packages, -1), "imported by a file that is not a test")
 		})
 	}
+}
+
+// The machinery of the properties and of simtest is test code, although it is not in test files. Any
+// dependency on it would start with an import from outside, so it is enough to check the imports.
+func TestOnlyTestsDependOnTestMachinery(t *testing.T) {
+	const module = "github.com/quorumlock/quorumlock/"
+	imports := importsOutsideTests(t)
+	require.Contains(t, imports["cmd/chaos/main.go"], "os", "the list must include the commands")
+
+	for _, machinery := range []string{"chaos/internal/property/", "redlock/simtest/internal/"} {
+		t.Run(machinery, func(t *testing.T) {
+			var importers []string
+			for file, packages := range imports {
+				for _, imported := range packages {
+					if strings.HasPrefix(imported+"/", module+machinery) && !strings.HasPrefix(file, machinery) {
+						importers = append(importers, file+" imports "+imported)
+					}
+				}
+			}
+
+			assert.Empty(t, importers, "only test files may import these packages")
+		})
+	}
+}
+
+// importsOutsideTests returns the imports of each Go file that is not a test, by its path in the
+// checkout. It parses the files, because go list sees only one module, system and set of build tags.
+func importsOutsideTests(t *testing.T) map[string][]string {
+	t.Helper()
+	imports := map[string][]string{}
+	err := fs.WalkDir(os.DirFS(checkout), ".", func(path string, entry fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case entry.Name() == "testdata":
+			return fs.SkipDir
+		case !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go"):
+			return nil
+		}
+
+		file, err := parser.ParseFile(token.NewFileSet(), filepath.Join(checkout, path), nil, parser.ImportsOnly)
+		if err != nil {
+			return err
+		}
+		for _, spec := range file.Imports {
+			imports[path] = append(imports[path], strings.Trim(spec.Path.Value, `"`))
+		}
+		return nil
+	})
+	require.NoError(t, err)
+	return imports
 }
 
 // listDependencies returns the output of go list -deps in a folder of the checkout.
