@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/simtest/internal/plan"
 )
 
 // The readers were told to sleep for the writer's whole lease. When the writer releases during its
@@ -36,9 +37,9 @@ func TestReadersEnterTogetherAfterAMinimumHold(t *testing.T) {
 			onThreeMasters(t, seeds(2), func(s *situation) {
 				clients := s.clientsWithin(2+readers, nearTrip, longLease)
 				holder, writerAhead, readingClients := clients[0], clients[1], clients[2:]
-				l := s.mustAcquire(holder, writer, redlock.WithMinHold(minHold))
+				l := s.mustAcquire(holder, plan.Writer, redlock.WithMinHold(minHold))
 				time.AfterFunc(tt.releaseAt, func() { assert.NoError(s, l.Release(s.ctx)) })
-				free := s.now() + minHold
+				free := s.Now() + minHold
 				var callers sync.WaitGroup
 				if tt.writerLeavesAt > 0 {
 					ctx, cancel := context.WithTimeout(s.ctx, tt.writerLeavesAt)
@@ -49,13 +50,13 @@ func TestReadersEnterTogetherAfterAMinimumHold(t *testing.T) {
 
 				for _, c := range readingClients {
 					callers.Go(func() {
-						_, err := c.Acquire(s.ctx, "lock", reader.option())
+						_, err := c.Acquire(s.ctx, "lock", plan.Reader.Option())
 						assert.NoError(s, err)
 					})
 				}
 				callers.Wait()
 
-				assert.InDelta(s, free, s.now(), float64(allowedDelay), "when the last reader entered")
+				assert.InDelta(s, free, s.Now(), float64(allowedDelay), "when the last reader entered")
 			})
 		})
 	}
