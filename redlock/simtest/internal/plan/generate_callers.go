@@ -23,20 +23,20 @@ var kindMixes = [][]Kind{
 }
 
 // addSteadyCaller adds a caller whose random options end neither its call nor its lock early.
-func (g *planGenerator) addSteadyCaller(c CallerSpec) {
+func (g *generator) addSteadyCaller(c CallerSpec) {
 	const steady = true
 	g.addCaller(c, steady)
 }
 
 // addUnsteadyCaller adds a caller whose random options may cut its call or its lock short.
-func (g *planGenerator) addUnsteadyCaller(c CallerSpec) {
+func (g *generator) addUnsteadyCaller(c CallerSpec) {
 	const steady = false
 	g.addCaller(c, steady)
 }
 
 // addCaller gives a caller a random kind and options, and adds it to the plan. Unless the caller is
 // steady, those options may end its call or its lock early.
-func (g *planGenerator) addCaller(c CallerSpec, steady bool) {
+func (g *generator) addCaller(c CallerSpec, steady bool) {
 	client := &g.Clients[c.Client]
 	switch k := random.OneOf(g, g.kinds...); {
 	case c.Call == CallNamesLock || k == Writer: // a plain exclusive lock
@@ -69,7 +69,7 @@ func (g *planGenerator) addCaller(c CallerSpec, steady bool) {
 }
 
 // fillOtherSlots adds copies of the latest caller, so that no slot of its lock stays free.
-func (g *planGenerator) fillOtherSlots() {
+func (g *generator) fillOtherSlots() {
 	holder := g.Callers[len(g.Callers)-1]
 	for range holder.SlotCount() - 1 {
 		g.Callers = append(g.Callers, holder)
@@ -77,7 +77,7 @@ func (g *planGenerator) fillOtherSlots() {
 }
 
 // drawLimits chooses the options that limit a caller's wait and the life of its lock.
-func (g *planGenerator) drawLimits(c *CallerSpec, client *ClientSpec) {
+func (g *generator) drawLimits(c *CallerSpec, client *ClientSpec) {
 	ttl := client.TTL
 	timeout := client.TimeoutFor(client.TTL)
 	if g.extra() {
@@ -103,11 +103,11 @@ func (g *planGenerator) drawLimits(c *CallerSpec, client *ClientSpec) {
 }
 
 // waitingCall returns a random call that waits for its lock.
-func (g *planGenerator) waitingCall() CallKind {
+func (g *generator) waitingCall() CallKind {
 	return random.OneOf(g, CallAcquire, CallAcquire, CallDo, CallDo, CallAcquireAll, CallNamesLock, CallLead)
 }
 
 // anyCall returns a random call that acquires a lock.
-func (g *planGenerator) anyCall() CallKind {
+func (g *generator) anyCall() CallKind {
 	return random.OneOf(g, g.waitingCall(), g.waitingCall(), CallTryAcquire)
 }

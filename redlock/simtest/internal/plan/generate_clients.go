@@ -11,14 +11,14 @@ import (
 )
 
 // This file generates the clients of a plan: their options, their clocks and their distance from
-// each master. Every round trip is shorter than the client's master timeout, so that only a fault
-// can make a master unavailable.
+// each master. Every round trip is shorter than the client's master timeout, although that of a
+// distant client may take most of it.
 //
 // A repeated value in a call of OneOf is more likely to be chosen. g.extra and g.rare decide at
 // random whether the plan uses an unusual option.
 
 // addNearClients adds n clients whose round trips are short compared with the master timeout.
-func (g *planGenerator) addNearClients(n int) (numbers []int) { return g.addClients(n, nearOnly) }
+func (g *generator) addNearClients(n int) (numbers []int) { return g.addClients(n, nearOnly) }
 
 // These constants tell addClients how far the clients may be from the masters.
 const (
@@ -27,7 +27,7 @@ const (
 )
 
 // addClients adds n clients with random options, and returns their numbers.
-func (g *planGenerator) addClients(n int, near bool) (numbers []int) {
+func (g *generator) addClients(n int, near bool) (numbers []int) {
 	for range n {
 		setup := g.setups[len(g.Clients)%len(g.setups)]
 		c := ClientSpec{TTL: g.ttl, Trips: map[int]time.Duration{}, Starts: g.extra(), Shared: g.rare()}
@@ -51,7 +51,7 @@ func (g *planGenerator) addClients(n int, near bool) (numbers []int) {
 }
 
 // drawRoundTrips chooses a client's distance from each master, and whether it starts without connections.
-func (g *planGenerator) drawRoundTrips(c *ClientSpec, setup change.Setup, near bool) {
+func (g *generator) drawRoundTrips(c *ClientSpec, setup change.Setup, near bool) {
 	timeout := c.TimeoutFor(c.TTL)
 	trip := random.OneOf(g, 200*time.Microsecond, ms, ms, 2*ms, timeout/10)
 	if !near && g.Percent(25) {
@@ -65,7 +65,7 @@ func (g *planGenerator) drawRoundTrips(c *ClientSpec, setup change.Setup, near b
 }
 
 // drawExtras chooses a client's less common options.
-func (g *planGenerator) drawExtras(c *ClientSpec) {
+func (g *generator) drawExtras(c *ClientSpec) {
 	if g.extra() {
 		c.Retry = random.OneOf(g, 100*ms, 500*ms)
 	}
@@ -87,7 +87,7 @@ func (g *planGenerator) drawExtras(c *ClientSpec) {
 }
 
 // drawCommonSettings chooses the settings that all clients must agree on.
-func (g *planGenerator) drawCommonSettings() {
+func (g *generator) drawCommonSettings() {
 	var keyLife time.Duration // the longest time for which any key is set
 	exclusive := true
 	for _, c := range g.Callers {
@@ -98,7 +98,7 @@ func (g *planGenerator) drawCommonSettings() {
 		keyLife = max(keyLife, c.TTL)
 		exclusive = exclusive && !c.Shared
 	}
-	losesData := slices.ContainsFunc(g.Faults, func(f Fault) bool { return f.LosesData() })
+	losesData := slices.ContainsFunc(g.Faults, Fault.LosesData)
 	allowsStrict := exclusive && !losesData && len(g.setups) == 1
 
 	switch {
@@ -115,7 +115,8 @@ func (g *planGenerator) drawCommonSettings() {
 	}
 }
 
-func (g *planGenerator) allClients() (all []int) {
+// allClients returns the numbers of the clients so far.
+func (g *generator) allClients() (all []int) {
 	for client := range g.Clients {
 		all = append(all, client)
 	}

@@ -24,7 +24,7 @@ var (
 
 // addFault adds a fault of one of the given kinds, which hits the given masters and either one
 // client or all.
-func (g *planGenerator) addFault(at, length time.Duration, masters []int, kinds ...FaultKind) {
+func (g *generator) addFault(at, length time.Duration, masters []int, kinds ...FaultKind) {
 	f := Fault{
 		Kind:    random.OneOf(g, kinds...),
 		At:      at,
@@ -61,7 +61,7 @@ func (g *planGenerator) addFault(at, length time.Duration, masters []int, kinds 
 }
 
 // addRandomFaults adds n short faults that start before the given time.
-func (g *planGenerator) addRandomFaults(n int, before time.Duration) {
+func (g *generator) addRandomFaults(n int, before time.Duration) {
 	for range n {
 		masters := g.subset(1+g.IntN(len(g.Masters)), g.allMasters())
 		g.addFault(g.between(0, before), g.between(ms, random.OneOf(g, g.ttl/10, g.ttl)), masters, everyFault...)
@@ -70,7 +70,7 @@ func (g *planGenerator) addRandomFaults(n int, before time.Duration) {
 
 // maybeLoseMinority, with the given chance, disables masters for the whole plan, but no more than
 // every client can spare.
-func (g *planGenerator) maybeLoseMinority(chance int) {
+func (g *generator) maybeLoseMinority(chance int) {
 	spare := len(g.Masters)
 	for _, s := range g.setups {
 		spare = min(spare, s.Spare())

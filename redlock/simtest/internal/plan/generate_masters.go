@@ -21,7 +21,7 @@ const clockDrift = 0.004
 
 // drawMasters chooses the masters' clocks, and either one list of masters or two consecutive steps
 // of a change.
-func (g *planGenerator) drawMasters(family shape) {
+func (g *generator) drawMasters(family shape) {
 	n := random.OneOf(g, 1, 2, 3, 3, 3, 3, 4, 5, 5, 6, 7)
 	g.setups = []change.Setup{majoritySetup(0, n)}
 	if g.Percent(family.change) {
@@ -37,7 +37,8 @@ func (g *planGenerator) drawMasters(family shape) {
 
 	g.Masters = make([]ClockSpec, n)
 	if g.Percent(family.wrongClock) {
-		g.Masters[g.IntN(n)].Ahead = random.OneOf(g, 500*ms, 3*second, 3*second, -3*second, time.Hour, -time.Hour, -time.Hour)
+		wrong := &g.Masters[g.IntN(n)]
+		wrong.Ahead = random.OneOf(g, 500*ms, 3*second, 3*second, -3*second, time.Hour, -time.Hour, -time.Hour)
 	}
 	for i := range g.Masters {
 		if g.extra() {
@@ -47,7 +48,7 @@ func (g *planGenerator) drawMasters(family shape) {
 }
 
 // useExactMasters replaces the masters with n whose clocks are exact, and whose quorum is a majority.
-func (g *planGenerator) useExactMasters(n int) {
+func (g *generator) useExactMasters(n int) {
 	g.Masters = make([]ClockSpec, n)
 	g.setups = []change.Setup{majoritySetup(0, n)}
 }
@@ -73,7 +74,8 @@ var masterChanges = []masterChange{
 	{oldEnd: 5, newStart: 1, newEnd: 6},
 }
 
-func (g *planGenerator) allMasters() (all []int) {
+// allMasters returns the numbers of the masters.
+func (g *generator) allMasters() (all []int) {
 	for master := range g.Masters {
 		all = append(all, master)
 	}

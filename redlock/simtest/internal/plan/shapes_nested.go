@@ -13,13 +13,13 @@ import (
 //
 // A repeated value in a call of OneOf is more likely to be chosen.
 
-// SecondName returns the other lock of a nested set. It sorts after the first, so the set keeps
+// SecondLockOf returns the other lock of a nested set. It sorts after the first, so the set keeps
 // that one while it waits.
-func SecondName(name string) string { return name + "2" }
+func SecondLockOf(name string) string { return name + "2" }
 
 // nestedSets generates a job with a nested set, a caller that holds the set's second lock for a
 // while, and a rival for the job's lock.
-func (g *planGenerator) nestedSets() {
+func (g *generator) nestedSets() {
 	g.kinds = []Kind{Writer}
 	g.addNearClients(2)
 	start := g.ttl / 10
@@ -28,7 +28,7 @@ func (g *planGenerator) nestedSets() {
 	g.addSteadyCaller(CallerSpec{
 		Client: 1,
 		Call:   CallAcquire,
-		Locks:  []string{SecondName("a")},
+		Locks:  []string{SecondLockOf("a")},
 		Hold:   random.OneOf(g, start+work/2, g.ttl, g.ttl),
 	})
 	g.addSteadyCaller(CallerSpec{

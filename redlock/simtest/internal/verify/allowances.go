@@ -12,7 +12,7 @@ import (
 
 // Measurement tolerances. All but the first are numbers of round trips.
 const (
-	localDelay   = 20 * time.Millisecond // the client's own short pauses, such as a gap for version 0.1
+	localDelay   = 20 * time.Millisecond // the client's own short pauses, such as one for rivals of version 0.1
 	acquireTrips = 12                    // a handshake, the script's text, and three rounds, each behind another batch
 	requestTrips = 6                     // the same for one round
 	settleTrips  = 8                     // the requests that are still in flight when a call returns
@@ -32,8 +32,8 @@ func (r *recorder) settleTime() (d time.Duration) {
 	return d + localDelay
 }
 
-// otherLibraryPause returns how long a call may hold back to give other libraries a chance, which it may do once
-// per lock.
+// otherLibraryPause returns how long a call may hold back to give other libraries a chance. It may
+// leave such a gap once per lock.
 func (r *recorder) otherLibraryPause(c *call) (d time.Duration) {
 	const gap = 300 * time.Millisecond // see "The order of waiters" in guarantees.md
 	expected := slices.ContainsFunc(r.plan.Clients, func(client plan.ClientSpec) bool { return client.OtherLibraries })

@@ -2,6 +2,7 @@ package verify
 
 import (
 	"context"
+	"sync"
 
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/simtest/internal/plan"
@@ -19,35 +20,34 @@ import (
 // So only the job's call is recorded, and the usual checkers apply to it. The set's own result is not
 // checked, because the end of the job may cancel the set at any point.
 
-// doWithNestedSet runs a job that starts a goroutine, which acquires the job's lock again together
-// with a second lock. The goroutine may outlive the job, and then holds the last handle of the
-// job's lock.
+// doWithNestedSet runs a job with Do, which holds a nested set in another goroutine. That goroutine
+// may outlive the job, and then has the last handle of the job's lock.
 func (r *run) doWithNestedSet(c *call) {
-	p, name := c.process, c.names[0]
-	nestedDone := make(chan struct{})
-	runNested := func(ctx context.Context) {
-		defer close(nestedDone)
-		options := append(r.callerOptions(c), redlock.WithReentrant(), redlock.WithMinHold(0))
-		set, err := p.AcquireAll(ctx, []string{name, plan.SecondName(name)}, options...)
-		if err != nil {
-			return
-		}
-		<-ctx.Done()
-		set.Release(r.ctx)
-	}
-
+	var nested sync.WaitGroup
 	ran := false
 	r.recorder.begin(c)
-	err := p.Do(r.ctx, name, func(ctx context.Context, l *redlock.Lock) error {
+	err := c.process.Do(r.ctx, c.names[0], func(ctx context.Context, l *redlock.Lock) error {
 		ran = true
 		grants := r.recorder.finish(c, nil, l)
-		go runNested(ctx)
+		nested.Go(func() { r.holdNestedSet(ctx, c) })
 		r.work(c, r.handleOf(l, grants))
 		return nil
 	}, r.options(c)...)
 
-	if ran {
-		<-nestedDone
-	}
+	nested.Wait()
 	r.afterRelease(c, ran, err)
+}
+
+// holdNestedSet acquires a job's lock again together with a second lock, and holds both until the
+// job's context is done.
+func (r *run) holdNestedSet(job context.Context, c *call) {
+	names := []string{c.names[0], plan.SecondLockOf(c.names[0])}
+	options := append(r.callerOptions(c), redlock.WithReentrant(), redlock.WithMinHold(0))
+	set, err := c.process.AcquireAll(job, names, options...)
+	if err != nil {
+		return // usually the job has ended while the set was waiting for the second lock
+	}
+
+	<-job.Done()
+	set.Release(r.ctx)
 }

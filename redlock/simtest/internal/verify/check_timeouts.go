@@ -151,7 +151,9 @@ const dialTimeout = 5 * time.Second
 func (r *recorder) timeoutOfCheck(p *process, began time.Duration) time.Duration {
 	timeout := cmp.Or(p.Timeout, checkTimeout)
 	connecting := p.LongestTrip()
-	allowDials := []plan.FaultKind{plan.FaultStall, plan.FaultSlowReplies, plan.FaultLateRequests, plan.FaultBlackHole, plan.FaultDrop}
+	allowDials := []plan.FaultKind{
+		plan.FaultStall, plan.FaultSlowReplies, plan.FaultLateRequests, plan.FaultBlackHole, plan.FaultDrop,
+	}
 	hindersDials := func(f plan.Fault) bool { return !slices.Contains(allowDials, f.Kind) }
 	if slices.ContainsFunc(r.plan.Faults, hindersDials) {
 		connecting += max(dialTimeout, 2*timeout) // go-redis may dial again

@@ -35,7 +35,7 @@ type call struct {
 	ttl, timeout time.Duration
 	start        time.Duration
 	requested    int           // see recorder.sequence
-	finished     time.Duration // when it failed or released its locks; never until then
+	finished     time.Duration // when it failed or released its locks; plan.Never until then
 
 	granted, losses map[string]int // the calls of Trace.Granted and Trace.Lost, by name
 
@@ -87,7 +87,7 @@ type grant struct {
 	returned int           // see recorder.sequence
 	until    time.Duration // when its latest lease expires
 
-	ended       time.Duration // when its context was canceled; never until then
+	ended       time.Duration // when its context was canceled; plan.Never until then
 	loss        error         // why it ended, unless it was released
 	stopped     bool          // the caller has finished its work
 	keepHold    bool          // the minimum hold was not canceled

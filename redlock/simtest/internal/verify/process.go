@@ -31,7 +31,7 @@ type process struct {
 
 	// Its history, which belongs to the recorder.
 	cancelations     []time.Duration // when its calls were canceled
-	ended            time.Duration   // when it was closed; never until then
+	ended            time.Duration   // when it was closed; plan.Never until then
 	died             bool            // its last packets were lost
 	lastCall         time.Duration   // when its latest call returned
 	failedExtensions []time.Duration // when extensions failed; a retry may still await slow masters

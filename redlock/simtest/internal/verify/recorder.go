@@ -18,7 +18,7 @@ import (
 // Times are measured from the start of the run.
 
 // A recorder keeps the history of a run, and checks each event against it. The run reports events
-// through methods that take mu, and never touches the records itself. The checkers that those
+// through methods that take mu, and never changes the records itself. The checkers that those
 // methods call rely on mu being held.
 type recorder struct {
 	*world.World

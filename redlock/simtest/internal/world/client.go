@@ -25,6 +25,7 @@ type Client struct {
 	Connections []redis.UniversalClient
 }
 
+// String returns the name of the client, which is also the default owner of its locks.
 func (c *Client) String() string { return fmt.Sprint("client ", c.Number) }
 
 // Connect returns a new client. trips maps the index of each of its masters to the round-trip time,
@@ -46,7 +47,7 @@ func NewWithoutMessages(connections []redis.UniversalClient, opts ...redlock.Opt
 	return redlock.NewOver(masters, opts...)
 }
 
-// ConnectWith is like connect, but creates the client with newClient.
+// ConnectWith is like Connect, but creates the client with newClient.
 func (w *World) ConnectWith(
 	newClient Constructor, trips map[int]time.Duration, configure func(*redis.Options), opts ...redlock.Option,
 ) *Client {

@@ -19,6 +19,7 @@ type Event struct {
 	args   []any
 }
 
+// String formats the event, with its time.
 func (e Event) String() string {
 	return fmt.Sprintf("%9.4fs  %s", e.at.Seconds(), fmt.Sprintf(e.format, e.args...))
 }
