@@ -20,6 +20,7 @@ func TestEventsRecordWhatDecidesARunOnEachKind(t *testing.T) {
 	tests := []struct {
 		scenario     string
 		needsReplica bool
+		stepsClock   bool
 		want         chaos.History
 	}{
 		{scenario: "delayed-write", want: chaos.History{
@@ -27,14 +28,14 @@ func TestEventsRecordWhatDecidesARunOnEachKind(t *testing.T) {
 			{Actor: "1", Kind: chaos.Ended, Fault: chaos.FaultPacket, FaultName: "late-write"},
 		}},
 		{scenario: "pause-in-acquire", want: chaos.History{{Actor: "1", Kind: chaos.Denied, TooLate: true}}},
-		{scenario: "clock-jump", want: chaos.History{
+		{scenario: "clock-jump", stepsClock: true, want: chaos.History{
 			{Actor: "1", Kind: chaos.Began, Fault: chaos.FaultPartition, FaultName: "cut", Peers: "D, E"},
 			{Actor: "C", Kind: chaos.Began, Fault: chaos.FaultClock, FaultName: "clock", Amount: 8 * time.Second, KeyLost: true},
 		}},
 		{scenario: "crash-no-persistence", want: chaos.History{
 			{Actor: "C", Kind: chaos.Ended, Fault: chaos.FaultKill, FaultName: "amnesia"},
 		}},
-		{scenario: "failover-after-wrong-clock", needsReplica: true, want: chaos.History{
+		{scenario: "failover-after-wrong-clock", needsReplica: true, stepsClock: true, want: chaos.History{
 			{Actor: "C", Kind: chaos.Began, Fault: chaos.FaultClock, FaultName: "clock", Amount: 400 * time.Second},
 			{Actor: "C", Kind: chaos.Began, Fault: chaos.FaultKill, FaultName: "forget", KeyLost: true},
 		}},
@@ -46,6 +47,10 @@ func TestEventsRecordWhatDecidesARunOnEachKind(t *testing.T) {
 				continue
 			}
 			t.Run(tt.scenario, func(t *testing.T) {
+				if tt.stepsClock {
+					masterstest.NeedClock(t, c.Kind)
+				}
+
 				result := runScenario(t, pool, tt.scenario, "redlock", chaos.NoGuard)
 
 				require.NoError(t, result.Err, describe(result))
