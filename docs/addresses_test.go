@@ -23,7 +23,8 @@ var (
 func TestMessagesGiveTheAddressOfAnExistingPage(t *testing.T) {
 	addresses := 0
 	for _, file := range filesEndingIn(t, ".go") {
-		if !installed.MatchString(file) || strings.HasSuffix(file, "_test.go") {
+		runsOnlyInCheckout := !installed.MatchString(file) || strings.HasPrefix(file, "internal/scripts/")
+		if runsOnlyInCheckout || strings.HasSuffix(file, "_test.go") {
 			continue
 		}
 		code, err := parser.ParseFile(token.NewFileSet(), file, readFile(t, file), parser.SkipObjectResolution)

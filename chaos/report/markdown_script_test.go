@@ -23,20 +23,16 @@ const (
 // of the properties. It returns a function that reads a page from that folder.
 func makeResults(t *testing.T, r Results, properties string) (read func(page string) string, err error) {
 	t.Helper()
-	if _, err := exec.LookPath("awk"); err != nil {
-		testenv.Missing(t, "awk is not installed")
-	}
-
 	folder := t.TempDir()
 	files := map[string]string{
-		// These stand in for the programs and results that the script needs.
+		// These stand in for the programs and results that the command needs.
 		"internal/scripts/properties": "#!/bin/sh\n" + properties,
 		"out/chaos":                   "#!/bin/sh\ncat out/report.md",
 		"out/report.md":               render(t, r.Markdown),
 		"out/timeline-fencing.svg":    "the twin",
 		"out/comparison/results.json": `[{"scheme": "etcd"}, {"scheme": "zookeeper"}]`,
 
-		// The script rewrites these pages.
+		// The command rewrites these pages.
 		"docs/results/properties.md": "old",
 		"RESULTS.md":                 "old",
 		"README.md":                  readmeTop + "old\n" + readmeBottom,
@@ -47,9 +43,14 @@ func makeResults(t *testing.T, r Results, properties string) (read func(page str
 		require.NoError(t, os.WriteFile(path, []byte(text), 0o755))
 	}
 
-	script, err := os.ReadFile("../../internal/scripts/results")
+	const source = "../../internal/scripts/results"
+	_, err = os.ReadDir(source) // the test cache does not see the files that a child process reads
 	require.NoError(t, err)
-	cmd := exec.CommandContext(t.Context(), "sh", "-c", string(script))
+	program := filepath.Join(folder, "results")
+	out, err := exec.Command("go", "build", "-buildvcs=false", "-o", program, source).CombinedOutput()
+	require.NoError(t, err, "go build:\n%s", out)
+
+	cmd := exec.CommandContext(t.Context(), program)
 	cmd.Dir = folder
 	cmd.Env = append(cmd.Environ(), "OUT=out")
 	cmd.Stderr = t.Output()
@@ -59,7 +60,7 @@ func makeResults(t *testing.T, r Results, properties string) (read func(page str
 
 // passingProperties writes a summary to the file that its second argument names, and prints the
 // full output.
-const passingProperties = `echo "| the table |" >"$2"; echo "every story"; echo PASS`
+const passingProperties = `echo "| the table |" >"$2"; echo "every story"; echo PASS; echo "the retries"`
 
 func TestMakeResultsCopiesTheWholeOverviewIntoTheREADME(t *testing.T) {
 	// A run without our own locks supports no conclusion, so its overview starts differently.
@@ -91,7 +92,7 @@ func TestMakeResultsPutsTheFullPropertyOutputOnItsOwnPage(t *testing.T) {
 	read, err := makeResults(t, overviewRun(), passingProperties)
 	require.NoError(t, err)
 
-	assert.Contains(t, read("docs/results/properties.md"), "\n    every story\n")
+	assert.Contains(t, read("docs/results/properties.md"), "\n    every story\n    the retries\n")
 	assertContainsAll(t, read("RESULTS.md"), "\n\n| the table |\n\n", "(docs/results/properties.md)")
 	assert.NotContains(t, read("RESULTS.md"), "every story")
 }
