@@ -75,7 +75,7 @@ slow-tests:
 
 ## write RESULTS.md, the README's table and the pages in docs/results, after make chaos PEERS=all and make chaos
 results: chaos-program
-	@SEED='$(SEED)' NODES='$(NODES)' OUT=$(out) go run ./internal/scripts/results
+	@$(properties_env) go run ./internal/scripts/results
 
 ## build the container images quorumlock/redlock and quorumlock/chaos, which contain only these programs
 images:

@@ -2,6 +2,7 @@
 # `make help` prints the lines that start with ##.
 
 ##@ Variables
+##   In a value, such as a password, write $ as $$.
 ##   chaos
 ##     NODES=auto|docker|process|embedded, or redis://...,redis://... for 1 to 7 existing masters
 ##     SCENARIO=, SCHEME=, GUARD=, RESOURCE=memory|file|redis|postgres
@@ -16,6 +17,7 @@ OUT ?= out
 ##     your answers: DATA=no|database|yes|unguarded GO_ON=no|failover|yes|two COST=50
 ##     your numbers, such as LEASE=30s (or TTL=30s) WORK=2s RATE=6/min NAMES=1 CLIENTS=4 PAUSE=1min
 ##       (out/chaos odds --help lists them all)
+##     These, and SEED=, count only as arguments of make, and not in the environment.
 ##     PAUSES=10m measures pauses in an idle process for that long, and then in a busy one
 NUMBERS := PRESET DATA GO_ON COST SERVER_COST SHAPE LOSERS NAMES DUPLICATES \
 	LEASE WORK RATE CLIENTS ROUND_TRIP LAG MASTERS PAUSE CLOCK_STEP RESTART OUTAGE DOWN_AFTER FSYNC SEED \
@@ -65,17 +67,19 @@ SERVERS ?= redis-server
 
 # $(call quote,TEXT) expands to TEXT as a single shell word.
 quote = '$(subst ','\'',$(1))'
-out = $(call quote,$(patsubst ~/%,$(HOME)/%,$(OUT)))
-pauses = $(if $(PAUSES),--pauses '$(PAUSES)')
+# $(call flags,ROUND_TRIP SEED) expands to --round-trip '...' --seed '...', with the variables' values.
+flags = $(foreach name,$(1),--$(shell echo $(name) | tr A-Z_ a-z-) $(call quote,$($(name))))
+# $(call given,NAME...) expands to those variables that are set on make's command line.
+given = $(strip $(foreach name,$(1),$(if $(filter command,$(origin $(name))),$(name))))
 
-# numbers expands to a flag for each of NUMBERS that is set on make's command line. It ignores the
-# environment, which may use a name such as DATA for something else.
-numbers = $(ttl) $(foreach name,$(NUMBERS),$(call flag,$(name),$(name)))
-given = $(filter command,$(origin $(1)))
-# $(call flag,NAME,VARIABLE) expands to --name and the variable's value, if it is given.
-flag = $(if $(call given,$(2)),--$(shell echo $(1) | tr A-Z_ a-z-) $(call quote,$($(2))))
+out = $(call quote,$(patsubst ~/%,$(HOME)/%,$(OUT)))
+pauses = $(if $(PAUSES),$(call flags,PAUSES))
+properties_env = SEED=$(call quote,$(SEED)) NODES=$(call quote,$(NODES)) OUT=$(out)
+
+# numbers ignores the environment, which may use a name such as DATA for something else.
+numbers = $(if $(call given,TTL),$(ttl)) $(call flags,$(call given,$(NUMBERS)))
 # TTL is an alias for LEASE, because the library and the redlock command use that term.
-ttl = $(if $(and $(call given,TTL),$(call given,LEASE)),$(warning LEASE overrides TTL),$(call flag,LEASE,TTL))
+ttl = $(if $(call given,LEASE),$(warning LEASE overrides TTL),--lease $(call quote,$(TTL)))
 
 # Build tags decide which tests are left out. The slowest packages come first so they start early.
 ROOT = cmd/... redlock/... ...

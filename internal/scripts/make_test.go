@@ -1,0 +1,75 @@
+//go:build unix
+
+package scripts
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorumlock/quorumlock/internal/testenv"
+)
+
+func TestMakePassesEachValueAsOneArgument(t *testing.T) {
+	const value = `redis://:it's "a, b"; (c)@127.0.0.1` // no $, which make itself expands
+	variablesByTarget := map[string]string{
+		"chaos":  "NODES SCENARIO SCHEME GUARD RESOURCE LOCK PEERS PAUSES TTL",
+		"odds":   "PRESET LEASE PAUSES",
+		"play":   "PLAN",
+		"replay": "PLAN SCHEME FAULT GUARD SEED",
+		"search": "SCHEME FAULT GUARD WORKLOAD SCHEDULES TIME SEED SHARD",
+		"soak":   "MINUTES NODES SCHEME GUARD CLIENTS SEED",
+	}
+	out := t.TempDir()
+	printArguments := "#!/bin/sh\nprintf '%s\\n' \"$@\""
+	require.NoError(t, os.WriteFile(filepath.Join(out, "chaos"), []byte(printArguments), 0o755))
+	t.Setenv("REDLOCK_REDIS_IMAGE", "unused") // keeps make soak from building an image
+
+	for target, variables := range variablesByTarget {
+		for variable := range strings.FieldsSeq(variables) {
+			t.Run(target+"/"+variable, func(t *testing.T) {
+				arguments := runMake(t, "--assume-old=chaos-program", "--assume-old=peers-program",
+					target, "OUT="+out, variable+"="+value)
+
+				assert.Contains(t, strings.Split(arguments, "\n"), value)
+			})
+		}
+	}
+}
+
+func TestMakeHelpDescribesEachTarget(t *testing.T) {
+	makefiles := testenv.ReadPage(t, "../../Makefile").Text + testenv.ReadPage(t, "dev.mk").Text
+
+	help := runMake(t, "help")
+
+	var missing []string
+	for _, rule := range regexp.MustCompile(`(?m)^([a-z-]+):`).FindAllStringSubmatch(makefiles, -1) {
+		if target := rule[1]; !strings.Contains(help, "\n  "+target+"  ") {
+			missing = append(missing, target)
+		}
+	}
+	assert.ElementsMatch(t, []string{"chaos-program", "peers-program", "race"}, missing,
+		"only internal and deprecated targets may lack a ## comment")
+}
+
+// runMake runs make in the repository's root, and returns its output.
+func runMake(t *testing.T, args ...string) string {
+	t.Helper()
+	for _, folder := range []string{".", "../.."} {
+		_, err := os.ReadDir(folder) // the test cache does not see the files that a child process reads
+		require.NoError(t, err)
+	}
+
+	cmd := exec.CommandContext(t.Context(), testenv.Program(t, "make"), args...)
+	cmd.Dir = "../.."
+	cmd.Env = append(cmd.Environ(), "MAKEFLAGS=") // ignore the variables of an outer make
+	out, err := cmd.CombinedOutput()
+	require.NoError(t, err, "output:\n%s", out)
+	return string(out)
+}
