@@ -66,9 +66,11 @@ test-install:
 
 ## run the tests, and list those that take longer than 2 s
 slow-tests: PACKAGES = $(ROOT) $(ADAPTERS)
+slow-tests: gotestsum = go run gotest.tools/gotestsum@v1.13.0
 slow-tests:
-	@mkdir -p $(out) && internal/scripts/test '$(PACKAGES)' -tags long -json | grep '^{' > $(out)/tests.json; \
-		go run gotest.tools/gotestsum@v1.13.0 tool slowest --jsonfile $(out)/tests.json --threshold 2s
+	@mkdir -p $(out)
+	@$(gotestsum) --jsonfile $(out)/tests.json --post-run-command '$(gotestsum) tool slowest --threshold 2s' \
+		--ignore-non-json-output-lines --raw-command -- internal/scripts/test '$(PACKAGES)' -tags long -json
 
 ##@ For maintainers
 .PHONY: results images pin help
