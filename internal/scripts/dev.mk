@@ -18,13 +18,13 @@ test-long:
 
 ## test the peers, the SQL databases, earlier releases, the alerts, the shop and the README's program
 # The tests download nothing, so go list fetches the modules for internal/suites/api, and ent's code
-# generator. Without the libsqlite3 tag, the driver compiles its own copy of SQLite.
+# generator.
 test-outside: other_modules = $(filter-out redlock/%,$(shell internal/scripts/modules))
 test-outside: PACKAGES = internal/suites/... $(addsuffix /...,$(other_modules))
 test-outside:
 	@for module in $$(internal/scripts/modules); do go -C "$$module" list -deps ./... >/dev/null || exit; done
 	@go -C internal/suites/sql list -deps tool >/dev/null
-	@$(TEST) -tags outside,$(if $(wildcard /usr/include/sqlite3.h),libsqlite3)
+	@$(TEST) -tags outside
 
 ## test make up, and the harness on containerized masters
 # Test one package at a time, because Docker 20.10 can deadlock if two containers exit at once.

@@ -95,7 +95,7 @@ func defaultFlags() []string {
 	}
 }
 
-// addTags appends tags to each -tags flag, because that flag overrides the tags that CI sets in GOFLAGS.
+// addTags appends tags to each -tags flag, because the go command does not combine several such flags.
 func addTags(flags []string, tags string) []string {
 	flags = slices.Clone(flags)
 	for i := 1; i < len(flags); i++ {

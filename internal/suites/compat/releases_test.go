@@ -39,7 +39,7 @@ func TestProgramsOfEachReleaseRunOnItsStoredKeys(t *testing.T) {
 
 // The root module has no SQL driver, so the programs are built in the module that has them.
 func TestSQLProgramsKeepTheirTransactionsGuarded(t *testing.T) {
-	tags := "-tags=" + os.Getenv("QUORUMLOCK_TAGS") // see .ci/tuning
+	tags := "-tags=" + os.Getenv("QUORUMLOCK_TAGS") // see internal/scripts/go-flags
 	if _, err := os.Stat("/usr/include/sqlite3.h"); err == nil {
 		tags += ",libsqlite3" // otherwise the driver compiles its own SQLite
 	}
