@@ -1,3 +1,4 @@
+# Publishes the redlock command and its image for a tag, if the tests pass.
 name: release
 
 on:
@@ -6,12 +7,19 @@ on:
     tags: ["v*"]
 
 permissions:
-  contents: write
-  packages: write
+  contents: read
 
 jobs:
+  test:
+    uses: ./.github/workflows/test.yml
+
   release:
-    runs-on: ubuntu-latest
+    needs: test
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    permissions:
+      contents: write
+      packages: write
     steps:
       - uses: actions/checkout@v5
         with: {fetch-depth: 0}
