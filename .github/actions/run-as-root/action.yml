@@ -21,7 +21,7 @@ runs:
       id: go
       with:
         go-version: ${{ inputs.go-version }}
-        go-version-file: go.mod
+        go-version-file: ${{ !inputs.go-version && 'go.mod' || '' }}
         check-latest: ${{ inputs.go-version != '' }}
         cache: false # it would keep one cache for all jobs
     - uses: actions/cache@v4
