@@ -153,7 +153,7 @@ func runContention(t *testing.T, config contentionConfig) {
 
 // run starts a process, and then kills it or lets it finish, according to f.
 func (group *contention) run(t *testing.T, flag string, f fate) {
-	ttl := "--ttl=30s"
+	ttl := "--ttl=25s" // keeps the usual master timeout, which each pause must exceed
 	if f != finished {
 		ttl = "--ttl=4s" // the others wait for this lease to expire
 	}
