@@ -134,7 +134,7 @@ type Grant struct {
 	At      time.Duration // when the client received the result
 	Until   time.Duration // lease expiry according to the client; 0 if it never expires
 	Why     string        // reason for the failure, if not granted
-	Quorum  bool          // failed because too few masters replied
+	Quorum  bool          // failed because too few masters replied without an error
 	TooLate bool          // failed: no time was left when the grant or the extension arrived
 }
 

@@ -3,6 +3,7 @@ package chaos
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/quorumlock/quorumlock/redlock"
@@ -25,6 +26,11 @@ type Client struct {
 	hasSnapshot bool          // snapshot is valid in this critical section
 	refused     bool          // whether the last write was refused
 
+	// The client's faults that can explain an error; see evidence.go.
+	partitioned map[string]bool // masters that the client cannot reach
+	losesReply  bool            // between LoseReply and ExpectLostReply
+	isDistant   bool            // the script has added latency
+
 	// contradiction is non-nil if the result of the last extension disagreed with the remaining
 	// time that the lock then reported.
 	contradiction *Mistake
@@ -44,44 +50,55 @@ func (c *Client) Acquire() {
 	})
 }
 
-// TryAcquire makes a single attempt to acquire the lock. The attempt is allowed to fail.
+// TryAcquire makes a single attempt to acquire the lock. The lock may refuse it; see
+// [Client.TryAcquireFor] for errors.
 func (c *Client) TryAcquire() { c.TryAcquireFor(0) }
 
 // TryAcquireFor is like [Client.TryAcquire] but keeps trying until the timeout elapses. With a
 // positive timeout, the step fails if the client has to discard a grant because it expired on the
 // way.
 //
-// If the scenario expects the lock to break, the step also fails if too few masters reply. A slow
-// master can otherwise make the lock look safe, because an attempt that times out may keep the
-// client out, or use up the token that the scenario was about to repeat.
+// The step also fails after an error that the script's faults do not explain, such as a timeout
+// although the client can reach a quorum.
+//
+// A lock program may report an error as a refusal, or a refusal as an error, so its keys decide. If
+// they show a free lock, the program tries for at least a quarter of a lease. Otherwise any failure
+// counts as a refusal.
 func (c *Client) TryAcquireFor(timeout time.Duration) {
-	if !c.script.needsReplies {
+	s := c.script
+	if !s.Running() {
+		return
+	}
+	if c.faultsExplainError() || s.program && !c.reachesFreeQuorum() {
 		c.acquire(timeout, func(*Grant) error { return nil })
 		return
 	}
-	request := func() (*Grant, error) { return c.requestUnlessSlow(timeout) }
-	c.acquireWith(request, timeout, func(grant *Grant) error {
-		if grant.Quorum {
-			return fmt.Errorf("the masters were too slow for client %s: %s", c.name, grant.Why)
-		}
-		return nil
-	})
-}
-
-// requestUnlessSlow is like [BackendClient.Acquire], but does not retry if too few masters reply to
-// the first attempt. That attempt is a separate call, because a waiting lock hides its retries.
-func (c *Client) requestUnlessSlow(timeout time.Duration) (*Grant, error) {
-	first, err := c.backend.Acquire(0, "")
-	if err != nil || first.Granted || first.Quorum || timeout == 0 {
-		return first, err
+	if s.program {
+		timeout = max(timeout, s.TTL/4)
 	}
-	return c.backend.Acquire(timeout, "")
+	request := func() (*Grant, error) { return c.requestAnswer(timeout) }
+	c.acquireWith(request, timeout, func(grant *Grant) error {
+		// A program that keeps its expiry in a value looks free even while it is held.
+		if hidesLease := s.program && !s.sawLease; hidesLease && s.holderAt(grant.At, c) != nil {
+			return nil
+		}
+		return c.requireAnswer(grant)
+	})
 }
 
 // AcquireOrGiveUp tries to acquire the lock for up to [MaxWait] leases and reports whether it
 // succeeded. Giving up is recorded as a [GaveUp] event, which breaks the run.
+//
+// If the last attempt ends in an error that the script's faults do not explain, the step fails
+// instead, so that the run can be repeated with longer timeouts. A lock program still gives up,
+// because it chooses its own timeouts.
 func (c *Client) AcquireOrGiveUp() (granted bool) {
 	c.acquire(MaxWait*c.script.TTL, func(grant *Grant) error {
+		if !c.script.program && !c.faultsExplainOutage() {
+			if err := c.requireAnswer(grant); err != nil {
+				return err
+			}
+		}
 		if granted = grant.Granted; !granted {
 			c.record(Event{Kind: GaveUp})
 		}
@@ -357,6 +374,8 @@ func (c *Client) recordResult(grant *Grant) {
 		if s.rule {
 			s.leaveExpiredLeases()
 			s.notePromise(grant.Until)
+		} else if s.program && !s.sawLease {
+			s.sawLease = slices.ContainsFunc(c.usableMasters(), s.mayStoreLease)
 		}
 	}
 }

@@ -50,6 +50,9 @@ func (c *Client) Die() {
 func (c *Client) Partition(masters ...string) {
 	if len(masters) > 0 {
 		c.script.hadSilentMaster = true
+		for _, master := range masters {
+			c.partitioned[master] = true
+		}
 		e := began(FaultPartition, "cut")
 		e.Peers = strings.Join(masters, ", ")
 		c.fault(e, "is partitioned from "+e.Peers, func(b BackendClient) (string, error) {
@@ -60,6 +63,9 @@ func (c *Client) Partition(masters ...string) {
 
 // Heal undoes [Client.Partition] for the given masters.
 func (c *Client) Heal(masters ...string) {
+	for _, master := range masters {
+		c.partitioned[master] = false
+	}
 	e := ended(FaultPartition, "cut")
 	e.Peers = strings.Join(masters, ", ")
 	c.fault(e, "can reach "+e.Peers+" again", func(b BackendClient) (string, error) {
@@ -69,6 +75,7 @@ func (c *Client) Heal(masters ...string) {
 
 // LoseReply drops the reply to the client's next request to master and breaks the connection.
 func (c *Client) LoseReply(master string) {
+	c.losesReply = true
 	e := began(FaultPacket, "lose-reply")
 	e.Peers = master
 	c.fault(e, "will lose the next reply from "+master, func(b BackendClient) (string, error) {
@@ -78,6 +85,7 @@ func (c *Client) LoseReply(master string) {
 
 // ExpectLostReply fails unless [Client.LoseReply] actually dropped a reply.
 func (c *Client) ExpectLostReply(master string) {
+	c.losesReply = false
 	e := ended(FaultPacket, "lose-reply")
 	e.Peers = master
 	c.fault(e, "lost a reply from "+master, func(b BackendClient) (string, error) {

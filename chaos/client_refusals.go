@@ -17,7 +17,7 @@ func (c *Client) ExpectHeld() { c.ExpectHeldUntil(0) }
 // earlier grant is reported as a [Mistake].
 func (c *Client) ExpectHeldUntil(expiry time.Duration) {
 	c.expectRefusal(func(grant *Grant) error {
-		wrongReason := grant.Quorum && !c.script.program
+		wrongReason := grant.isError() && !c.script.program
 		c.script.BlameIf(grant.Granted && grant.At < expiry, trustsOwnClock)
 		if c.script.Running() && (grant.Granted || wrongReason) {
 			return fmt.Errorf("client %s did not report the lock as held: %s", c.name, grant)

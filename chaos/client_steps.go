@@ -194,6 +194,7 @@ func (s *Script) FailWrites(fail bool, masters ...string) {
 		event, what = began, "rejects every write with an error"
 	}
 	for _, name := range masters {
+		s.failsWrites[name] = fail
 		s.onMaster(name, event(FaultPartition, "fail-writes"), what, func(m BackendMaster) (string, error) {
 			failing, ok := m.(failingMaster)
 			if !ok {

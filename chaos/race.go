@@ -10,6 +10,7 @@ import (
 // SetDistance adds a latency of d to every packet between the client and the given masters. The
 // latency does not count as a fault.
 func (c *Client) SetDistance(d time.Duration, masters ...string) {
+	c.isDistant = true
 	what := fmt.Sprintf("is %v away from %s", d, strings.Join(masters, ", "))
 	c.fault(&Event{Kind: Said}, what, func(b BackendClient) (string, error) {
 		return b.Delay(d, masters...)
@@ -20,7 +21,8 @@ func (c *Client) SetDistance(d time.Duration, masters ...string) {
 func (c *Client) Inside() bool { return c.inside }
 
 // Race has the clients make one attempt each, concurrently. The step fails if the attempts start
-// more than tolerance apart, which indicates a busy machine.
+// more than tolerance apart, which indicates a busy machine, or if a built-in lock reports an error
+// that the script's faults do not explain.
 func (s *Script) Race(tolerance time.Duration, clients ...*Client) {
 	for _, c := range clients {
 		s.do(func() error {
@@ -40,7 +42,10 @@ func (s *Script) Race(tolerance time.Duration, clients ...*Client) {
 			if apart := slices.Max(began) - slices.Min(began); apart > tolerance {
 				return fmt.Errorf("the attempts began %v apart", apart.Round(time.Millisecond))
 			}
-			return nil
+			if s.program || c.faultsExplainError() {
+				return nil
+			}
+			return c.requireAnswer(grant)
 		})
 	}
 }

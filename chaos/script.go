@@ -30,12 +30,17 @@ type Script struct {
 	aborted         bool // the lock misbehaved, so further steps would show nothing
 	hadSilentMaster bool // a master has been hung or a client partitioned
 	extends         bool // the lock is a program that has extended a lease
-	needsReplies    bool // see Client.TryAcquireFor
+	sawLease        bool // the lock is a program, and a master did not look free after a grant
+
+	// The masters' faults that can explain an error; see evidence.go.
+	down              map[string]bool // masters that are dead or hung
+	failsWrites       map[string]bool // see FailWrites
+	hadFault          map[string]bool // masters that have had any fault
+	refusesAfterFault bool            // the lock has a rejoin delay, or its master needs a replica
 
 	// State for notePromise.
-	down         map[string]bool // masters that are dead or hung
-	keysExpire   bool            // a key with an expiry has been seen
-	brokePromise bool            // a quorum would have been free before a lease expired
+	keysExpire   bool // a key with an expiry has been seen
+	brokePromise bool // a quorum would have been free before a lease expired
 }
 
 // NewScript returns a Script for a single run.
@@ -52,11 +57,14 @@ func NewScript(backend Backend, recorder *Recorder, scenario Scenario, scheme Sc
 		recorder: recorder,
 		clients:  map[int]*Client{},
 		extends:  scheme.Extends,
-		down:     map[string]bool{},
+
+		down:        map[string]bool{},
+		failsWrites: map[string]bool{},
+		hadFault:    map[string]bool{},
 	}
-	// A lock with a rejoin delay reports a missing quorum on purpose after a restart.
-	hasRejoinDelay := scheme.MinUptime != nil
-	s.needsReplies = scenario.Expect[scheme.Name][guard] == Breaks && !hasRejoinDelay
+	group := scenario.Sentinel
+	needsReplica := group != nil && (group.Wait > 0 || group.MaxLag > 0)
+	s.refusesAfterFault = scheme.MinUptime != nil || needsReplica
 	for i := range scheme.Masters {
 		s.masters = append(s.masters, string(rune('A'+i)))
 	}
@@ -82,7 +90,7 @@ func (s *Script) Client(number int) *Client {
 	if c, ok := s.clients[number]; ok {
 		return c
 	}
-	c := &Client{script: s, name: strconv.Itoa(number)}
+	c := &Client{script: s, name: strconv.Itoa(number), partitioned: map[string]bool{}}
 	s.clients[number] = c
 	s.do(func() (err error) {
 		c.backend, err = s.backend.Client(number)
@@ -222,6 +230,7 @@ func (s *Script) PauseReplication(master string) {
 func (s *Script) Failover(master string) {
 	const what = "is killed, and its replica is promoted"
 	s.watchingKey(master, began(FaultKill, "forget"), what, BackendMaster.Failover)
+	s.down[master] = false
 }
 
 // SetCounter sets the lock's fencing counter on the given masters. This mimics an attempt that
@@ -319,6 +328,7 @@ func (s *Script) watchingKey(name string, e *Event, what string, act func(Backen
 // onMaster injects or clears a fault on a master.
 func (s *Script) onMaster(name string, e *Event, what string, act func(BackendMaster) (proof string, err error)) {
 	e.Actor = name
+	s.hadFault[name] = true
 	s.fault(e, what, func() (string, error) {
 		m, err := s.backend.Master(name)
 		if err != nil {

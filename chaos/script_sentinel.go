@@ -1,6 +1,9 @@
 package chaos
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // A BackendGroup controls a [Backend]'s [Sentinel] group. The group's current master is the
 // backend's master A.
@@ -26,6 +29,11 @@ func (s *Script) Isolate(with ...*Client) {
 		names = append(names, c.name)
 		clients = append(clients, c.backend)
 	}
+	for _, c := range s.clients {
+		if !slices.Contains(with, c) {
+			c.partitioned["A"] = true
+		}
+	}
 	what := "is partitioned from its replicas, the Sentinels, and all clients but " + strings.Join(names, ", ")
 	s.onGroup(began(FaultPartition, "isolate"), what, func(g BackendGroup) (string, error) { return g.Isolate(clients) })
 }
@@ -33,6 +41,11 @@ func (s *Script) Isolate(with ...*Client) {
 // AwaitFailover waits until the Sentinels have replaced the master.
 func (s *Script) AwaitFailover() {
 	s.onGroup(began(FaultDataLoss, "forget"), "is replaced by a replica", BackendGroup.AwaitFailover)
+	// A is now another server, which has none of the old master's faults.
+	s.down["A"] = false
+	for _, c := range s.clients {
+		c.partitioned["A"] = false
+	}
 }
 
 // AwaitRefusal waits until min-replicas-to-write makes the isolated master refuse writes.
@@ -48,6 +61,7 @@ func (s *Script) AwaitReplicas() {
 
 func (s *Script) onGroup(e *Event, what string, act func(BackendGroup) (proof string, err error)) {
 	e.Actor = "A"
+	s.hadFault["A"] = true
 	s.fault(e, what, func() (string, error) {
 		g, err := s.backend.Group()
 		if err != nil {

@@ -18,10 +18,7 @@ import (
 // the client's backoff grows with its round trips. The script must notice this and make the run
 // inconclusive. Otherwise it would blame a correct lock, or pass a broken one.
 func TestPlayReportsNoWrongOutcomeBecauseAClientIsSlow(t *testing.T) {
-	var r Runner
-	defer r.Close()
-
-	for _, scenario := range scenarios.All() {
+	forEachExpectedRun(t, func(t *testing.T, r *Runner, scenario chaos.Scenario, lock chaos.Scheme, guard chaos.Guard) {
 		timeout := schemes.MasterTimeout(scenario.TTL, 0)
 		slowdowns := []slowdown{
 			{delay: scenario.TTL * 9 / 10}, // just within the lease
@@ -32,12 +29,22 @@ func TestPlayReportsNoWrongOutcomeBecauseAClientIsSlow(t *testing.T) {
 			{roundTrip: timeout * 3 / 2, lasts: scenario.TTL}, // many attempts time out
 			{roundTrip: timeout * 3 / 2, lasts: timeout},      // only the first attempt times out
 		}
+		for _, slow := range slowdowns {
+			assertNoSlowCallMisleads(t, r, scenario, lock, guard, slow)
+		}
+	})
+}
+
+// forEachExpectedRun runs a subtest for each lock and guard that a scenario has an expectation for.
+func forEachExpectedRun(t *testing.T, test func(*testing.T, *Runner, chaos.Scenario, chaos.Scheme, chaos.Guard)) {
+	var r Runner
+	defer r.Close()
+
+	for _, scenario := range scenarios.All() {
 		for name := range scenario.Expect {
 			for _, guard := range scenario.Guards(name) {
 				t.Run(fmt.Sprintf("%s/%s/%s", scenario.Name, name, guard), func(t *testing.T) {
-					for _, slow := range slowdowns {
-						assertNoSlowCallMisleads(t, &r, scenario, schemeNamed(t, name), guard, slow)
-					}
+					test(t, &r, scenario, schemeNamed(t, name), guard)
 				})
 			}
 		}

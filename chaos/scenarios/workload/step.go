@@ -27,7 +27,7 @@ func (c *Client) TryAcquire(timeout time.Duration, rate float64, lost func(chaos
 			Began:   began,
 			At:      now,
 			Why:     chaos.Reason(err),
-			Quorum:  errors.Is(err, redlock.ErrNoQuorum),
+			Quorum:  mastersFailed(err),
 			TooLate: errors.Is(err, redlock.ErrExpired),
 		}
 	}
@@ -37,6 +37,13 @@ func (c *Client) TryAcquire(timeout time.Duration, rate float64, lost func(chaos
 		lost(chaos.Loss{At: c.Host.Elapsed(), Late: c.lateness(hold), Why: why})
 	})
 	return hold, grantOf(hold, began, now, rate)
+}
+
+// mastersFailed reports whether an attempt failed because too few masters executed it. A
+// single-master scheme returns its master's error as it is, so every unknown error counts.
+func mastersFailed(err error) bool {
+	isAnswer := errors.Is(err, redlock.ErrHeld) || errors.Is(err, redlock.ErrExpired)
+	return !isAnswer || errors.Is(err, redlock.ErrNoQuorum)
 }
 
 // Extend extends a lease. It succeeds if the lock returns no error and the client considers the
