@@ -29,7 +29,7 @@
 //
 //  1. Define a [Fault] and its injections in a new file, and add the fault to [Faults].
 //  2. Run make search FAULT=NAME.
-//  3. Add a row with the results to expected.go, and run go test ./chaos/sim.
+//  3. Run go test ./chaos/sim, and add the row that it prints to expected.go.
 //
 // An injection alters the simulation just before one of a client's steps. The search calls the
 // fault's Draw function to add injections to a plan. In the example's injection, onMaster means

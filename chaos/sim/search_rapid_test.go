@@ -5,7 +5,9 @@ package sim
 import (
 	"flag"
 	"fmt"
+	"regexp"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -93,13 +95,46 @@ func TestSearchConfirmsWhatIsExpected(t *testing.T) {
 
 	var notBreaking []Cell
 	for _, cell := range boundaryCells() {
-		if cell.Expected == chaos.Breaks {
+		switch {
+		case !hasExpectedRow(cell.Fault):
+			t.Fatalf("expected.go has no row for %s. Check these results of a search, and add them:\n%s",
+				cell.Fault.Name, searchRow(cell.Fault, schedulesToBreak))
+		case cell.Expected == chaos.Breaks:
 			assert.True(t, breaksWithin(cell, schedulesToBreak), "%s must break", cellName(cell))
-		} else {
+		default:
 			notBreaking = append(notBreaking, cell)
 		}
 	}
 	assertExpectedOutcomes(t, notBreaking, schedulesToHold)
+}
+
+// hasExpectedRow reports whether expected.go has a row for f. A progress fault needs none.
+func hasExpectedRow(f Fault) bool {
+	return f.Progress || letter("redlock", f.Name, chaos.NoGuard) != 0
+}
+
+// searchRow searches f, and formats the results as a row of expected.go. It leaves out the same
+// combinations as the row of client-pause.
+func searchRow(f Fault, schedules uint64) string {
+	header, _, _ := strings.Cut(strings.TrimSpace(expected), "\n")
+	columns := regexp.MustCompile(`\S+ *`).FindAllString(header, -1) // with their padding
+	row := fmt.Sprintf("%-*s ", len(columns[0])-1, f.Name)
+	for _, column := range columns[1:] {
+		scheme, _ := schemes.ByName(strings.TrimSpace(column))
+		letters := ""
+		for _, guard := range chaos.Guards() {
+			switch {
+			case letter(scheme.Name, "client-pause", guard) == '-':
+				letters += "-"
+			case breaksWithin(Cell{Scheme: scheme, Fault: f, Guard: guard}, schedules):
+				letters += "B"
+			default:
+				letters += "."
+			}
+		}
+		row += fmt.Sprintf("%-*s", len(column), letters)
+	}
+	return strings.TrimSpace(row)
 }
 
 // breaksWithin reports whether one of the first schedules of a cell breaks.
