@@ -44,9 +44,9 @@ const (
 )
 
 var (
-	// overview matches from the bold conclusion to the line of pictures. If a run supports no
-	// conclusion, the overview starts with the explanation of fencing.
-	overview = regexp.MustCompile(`(?ms)^(\*\*|With \*fencing).*?^!\[.*?\n`)
+	// overview captures from the bold conclusion up to the sentence that introduces the pictures. If a
+	// run supports no conclusion, the overview starts with the explanation of fencing.
+	overview = regexp.MustCompile(`(?ms)^((?:\*\*|With \*fencing).*?\n)\n[^\n]*\n\n!\[`)
 
 	// shortened matches a line that ends with a shorter version of itself for the README.
 	shortened = regexp.MustCompile(`.* <!-- README: (.*) -->`)
@@ -54,8 +54,8 @@ var (
 
 // withOverview copies the overview from the report into the README.
 func withOverview(readme, report string) (string, error) {
-	text := overview.FindString(report)
-	if text == "" {
+	match := overview.FindStringSubmatch(report)
+	if match == nil {
 		return "", errors.New("RESULTS.md has no table")
 	}
 	top, rest, _ := strings.Cut(readme, overviewStart)
@@ -63,5 +63,5 @@ func withOverview(readme, report string) (string, error) {
 	if !found {
 		return "", errors.New("README.md lacks the comments around its table")
 	}
-	return top + overviewStart + "\n" + shortened.ReplaceAllString(text, "$1") + "\n" + overviewEnd + bottom, nil
+	return top + overviewStart + "\n" + shortened.ReplaceAllString(match[1], "$1") + "\n" + overviewEnd + bottom, nil
 }
