@@ -91,6 +91,18 @@ func TestAlertsNameEachFailingMaster(t *testing.T) {
 			},
 			alerts: []string{first}, at: 12, quietFrom: 20,
 		},
+		"a master without free memory answers many extensions": {
+			series: map[string]string{
+				requests("a", 0, "acquire", "failed"):  "1+1x20",
+				requests("a", 0, "extend", "refused"):  "60+60x20",
+				requests("a", 0, "release", "refused"): "1+1x20",
+			},
+			alerts: []string{first}, at: 12, quietFrom: 26,
+		},
+		"a leader only extends": {
+			series: map[string]string{requests("a", 0, "extend", "failed"): "18+18x20"},
+			alerts: []string{first}, at: 12, quietFrom: 26,
+		},
 		"a master without free memory answers only releases": {
 			series: map[string]string{
 				requests("a", 0, "acquire", "failed"):  "60+60x20",
@@ -116,6 +128,14 @@ func TestAlertsIgnoreHarmlessFailures(t *testing.T) {
 		"an idle process has only timeouts, and a busy one has none": {
 			requests("a", 0, "acquire", "granted"): "0+60x60",
 			requests("b", 0, "acquire", "failed"):  "0+1x60",
+		},
+		"a rare operation fails every time": {
+			requests("a", 0, "acquire", "granted"): "0+60x60",
+			requests("a", 0, "extend", "failed"):   "1x2 2x2 3x2 4x2 5x2 6x2 7x40",
+		},
+		"the only two acquisitions of a leader time out": {
+			requests("a", 0, "extend", "granted"): "0+18x60",
+			requests("a", 0, "acquire", "failed"): "0x9 1x3 2x46",
 		},
 		"canceled calls": {
 			`redlock_attempt_failures_total{error_type="_OTHER"}`: "0+60x60",
