@@ -40,7 +40,8 @@ const (
 // hadNoEffect reports whether a request that failed with err is known to have changed nothing.
 func hadNoEffect(err error) bool {
 	network, _ := errors.AsType[*net.OpError](err)
-	return transport.IsAnswer(err) || network != nil && network.Op == "dial"
+	_, heldBack := errors.AsType[redlock.Finding](err) // the master failed the client's inspection
+	return heldBack || transport.IsAnswer(err) || network != nil && network.Op == "dial"
 }
 
 // withFailure returns a copy of a updated with one more attempt, which failed with err. It ignores

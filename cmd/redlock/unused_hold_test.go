@@ -182,3 +182,18 @@ func TestRunNamesWhatAFailedAttemptMayHaveLeft(t *testing.T) {
 		})
 	}
 }
+
+func TestRunWarnsOfNoHoldIfTheMasterRefusesWrites(t *testing.T) {
+	t.Parallel()
+	causes := map[string]string{"maxmemory 1": "OOM", "min-replicas-to-write 1": "NOREPLICAS"}
+	for setting, cause := range causes {
+		t.Run(setting, func(t *testing.T) {
+			env := envWith("redis://" + startConfigured(t, setting))
+
+			got := execute(env, "run", "--key=k", "--min-hold=30s", "--skip-if-held", "--wait=1s", "--ttl=30s", "true")
+
+			got.assertExit(t, exitNoQuorum, cause)
+			assert.NotContains(t, got.String(), "revoke")
+		})
+	}
+}
