@@ -194,7 +194,13 @@ type masterView struct {
 	writerFirst bool
 }
 
-var errUnknownLeft = errors.New("the expiry is unknown: this user needs ACL SETUSER <user> +pttl")
+// unknownLeftError explains why the reply to a [transport.LookRequest] has no expiry.
+func unknownLeftError(reply transport.Reply) error {
+	if lacksPermission := reply.Token == 0; lacksPermission {
+		return errors.New("the expiry is unknown: this user needs ACL SETUSER <user> +pttl")
+	}
+	return errors.New("the expiry is unknown: PTTL is unavailable on this server")
+}
 
 const unknownOwner = "unknown"
 
@@ -235,7 +241,7 @@ func (r *statusRead) masterView(master, slot int, now time.Time) masterView {
 	}
 	s.State, s.Left = StateHeld, seen.Quiet
 	if s.Left == UnknownLeft {
-		s.Err = cmp.Or(s.Err, errUnknownLeft)
+		s.Err = cmp.Or(s.Err, unknownLeftError(seen))
 	}
 	if seen.Time > 0 {
 		now = time.UnixMicro(seen.Time)

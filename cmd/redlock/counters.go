@@ -45,8 +45,11 @@ func (c *changeReport) measure(ctx context.Context, all []listedMaster, counterK
 		}
 		// A measured offset is accurate only to within the round trip.
 		offsets = append(offsets, m.health.ClockOffset-m.health.RoundTrip, m.health.ClockOffset+m.health.RoundTrip)
-		if cmp.Or(largest.read(ctx, m.client, counterKeys), largest.search(ctx, m.client)) != nil {
-			unsearched = append(unsearched, m.health.Node)
+		switch err := cmp.Or(largest.read(ctx, m.client, counterKeys), largest.search(ctx, m.client)); {
+		case transport.CauseOf(err) == transport.CauseNoRights:
+			unsearched = append(unsearched, m.health.Node+" (requires +scan)")
+		case err != nil:
+			unsearched = append(unsearched, m.health.Node+" ("+transport.Redact(err.Error())+")")
 		}
 	}
 	if len(offsets) > 0 {
@@ -78,7 +81,7 @@ func (c *changeReport) measure(ctx context.Context, all []listedMaster, counterK
 			strings.Join(silent, ", "))
 	}
 	if len(unsearched) > 0 {
-		c.addNote("doctor could not scan the counters on %s (requires +scan); except for locks named by --key, the wait times assume that no counter "+
+		c.addNote("doctor could not scan the counters on %s; except for locks named by --key, the wait times assume that no counter "+
 			"is ahead of the clocks, and that no lock outlasts --ttl and --min-hold", strings.Join(unsearched, ", "))
 	}
 	return t

@@ -178,7 +178,7 @@ func (s *lockStatus) isTakenLock() bool {
 // summarize truncates the list to limit and sets a summary that explains why locks may be missing.
 func (list *lockList) summarize(limit, quorum int) {
 	answered, searched := 0, 0
-	var denied, shared, byCounters bool
+	var denied, shared, byCounters, rangeDenied bool
 	var shards []string
 	tooMany := len(list.Locks) > limit
 	for _, m := range list.Masters {
@@ -195,6 +195,7 @@ func (list *lockList) summarize(limit, quorum int) {
 		denied = denied || m.locks.Denied
 		shared = shared || m.locks.SharedCounters
 		byCounters = byCounters || m.locks.ByCounters
+		rangeDenied = rangeDenied || m.locks.RangeDenied
 	}
 	list.noQuorum = answered < quorum
 	list.Complete = searched >= quorum && len(list.Locks) <= limit
@@ -221,7 +222,11 @@ func (list *lockList) summarize(limit, quorum int) {
 		list.Summary += "; keys that this user cannot read are omitted"
 	}
 	if byCounters {
-		list.Summary += "; locks whose counter has expired, such as those without an expiry, appear only with ACL SETUSER <user> +getrange"
+		remedy := "GETRANGE, which is unavailable"
+		if rangeDenied {
+			remedy = "ACL SETUSER <user> +getrange"
+		}
+		list.Summary += "; locks whose counter has expired, such as those without an expiry, appear only with " + remedy
 	}
 	if shared {
 		list.Summary += "; some strict-mode locks appear only with --strict"

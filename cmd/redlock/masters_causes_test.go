@@ -265,3 +265,26 @@ func TestDoctorHidesOnlyAUserNameThatMayBeAPassword(t *testing.T) {
 		})
 	}
 }
+
+func TestCommandsNameARenamedCommandInsteadOfAPermission(t *testing.T) {
+	t.Parallel()
+	other := "redis://" + startConfigured(t, "")
+	uses := map[string][]string{
+		"pttl":     {"status", "k"},
+		"getrange": {"list"},
+		"scan":     {"doctor", "--to", other},
+	}
+	for command, args := range uses {
+		t.Run(command, func(t *testing.T) {
+			addr := startConfigured(t, "rename-command "+command+" other")
+			client := redis.NewClient(&redis.Options{Addr: addr})
+			defer client.Close()
+			require.NoError(t, client.Set(bounded(t), "k", "holder", time.Hour).Err())
+
+			got := execute(envWith("redis://"+addr), args...)
+
+			assert.Contains(t, strings.ToLower(got.stdout), command, got.String())
+			assert.NotContains(t, got.stdout, "+"+command)
+		})
+	}
+}

@@ -1,9 +1,9 @@
 package failover
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
-	"errors"
 	"strconv"
 	"strings"
 	"sync"
@@ -18,7 +18,9 @@ type View struct {
 	Master   string // the master address it reported
 	Err      error  // the reason it did not report a master
 
-	// The remaining fields are zero if the Sentinel does not let this user read them.
+	// DetailsErr is the reason that the remaining fields are zero, usually a missing permission.
+	DetailsErr error
+
 	Quorum     int
 	ID         string
 	MasterID   string
@@ -98,7 +100,7 @@ func (s *sentinel) view(ctx context.Context) View {
 	pipe := client.Pipeline()
 	pipe.BatchProcess(ctx, master, peers, replicas, id)
 	pipe.Exec(ctx) // errors are checked per command
-	if errors.Join(master.Err(), peers.Err(), replicas.Err()) == nil {
+	if v.DetailsErr = cmp.Or(master.Err(), peers.Err(), replicas.Err()); v.DetailsErr == nil {
 		v.read(id.Val(), master.Val(), peers.Val(), replicas.Val())
 	}
 	return v

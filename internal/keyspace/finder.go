@@ -19,7 +19,8 @@ type Finder struct {
 	// The remaining fields are set by Read.
 	Found          []string
 	Denied         bool // the user is not permitted to read some keys
-	ByCounters     bool // the user is not permitted to run GETRANGE
+	ByCounters     bool // the master refuses GETRANGE
+	RangeDenied    bool // it does so because the user lacks permission
 	SharedCounters bool // the master has strict-mode counters even though Strict is false
 }
 
@@ -47,6 +48,7 @@ func (f *Finder) Read(ctx context.Context, client redis.Cmdable, page []string) 
 			return looksLikeLock(start) && !IsRandomPart(start)
 		})
 		f.ByCounters = deniesRange(err)
+		f.RangeDenied = transport.CauseOf(err) == transport.CauseNoRights
 		if err != nil && !f.ByCounters {
 			return err
 		}

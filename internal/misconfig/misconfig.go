@@ -54,12 +54,18 @@ func (ProtectedHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.P
 	return next
 }
 
-// ErrRenamedCommand matches the errors that [Renamed] returns.
-var ErrRenamedCommand = errors.New("the server has renamed or disabled a command")
+// These errors match a finding about a command that no ACL permission can make available.
+var (
+	ErrRenamedCommand = errors.New("the server has renamed or disabled a command")
+	ErrRefusedCommand = errors.New("the server refuses a command that it knows")
+)
 
-// Renamed returns an error that has err's message and also matches [ErrRenamedCommand].
-func Renamed(err error) error { return renamedError{err} }
+// WithCause returns an error that has err's message and also matches cause.
+func WithCause(err, cause error) error { return causedError{err, cause} }
 
-type renamedError struct{ error }
+type causedError struct {
+	error
+	cause error
+}
 
-func (e renamedError) Unwrap() []error { return []error{e.error, ErrRenamedCommand} }
+func (e causedError) Unwrap() []error { return []error{e.error, e.cause} }

@@ -17,7 +17,9 @@ if ARGV[2] and type(redis.pcall('GET', ARGV[2])) == 'table' then key = ARGV[2] e
 local function try(command, ...)
   local result = redis.pcall(command, ...)
   local refusal = type(result) == 'table' and result.err
-  if refusal and (key == KEYS[1] or refusal:find('Unknown') or refusal:find(' run ')) then
+  if not refusal then return end
+  local uses_denied_key = key ~= KEYS[1] and ... == key
+  if not uses_denied_key or refusal:find('Unknown') or refusal:find(' run ') then
     table.insert(refusals, command)
     table.insert(refusals, refusal)
   end

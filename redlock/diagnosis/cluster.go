@@ -24,16 +24,18 @@ var severalShards = regexp.MustCompile(`\ncluster_size:([2-9]|\d\d)`)
 // needed for the one node that owns the test key and therefore sends no redirect. A single-shard
 // cluster behaves like a standalone server.
 func findOtherShards(ctx context.Context, m *MasterHealth, client redis.UniversalClient) {
+	const effect = "so it is unknown whether its Redis Cluster has several shards, in which case this node refuses some locks"
 	switch info, err := client.ClusterInfo(ctx).Result(); {
 	case severalShards.MatchString(info):
 		m.addFinding(FindingClusterNode, clusterNodeText)
 	case isUnknownCommand(err):
-		m.addRenamed(FindingClusterMode, "CLUSTER",
-			"so it is unknown whether its Redis Cluster has several shards, in which case this node refuses some locks", err)
-	case transport.IsAnswer(err):
+		m.addRenamed(FindingClusterMode, "CLUSTER", effect, err)
+	case transport.CauseOf(err) == transport.CauseNoRights:
 		m.addFinding(FindingClusterMode,
 			"is a node of a Redis Cluster; if the cluster has several shards, this node refuses some locks (%w)",
 			err)
+	case transport.IsAnswer(err):
+		m.addRefused(FindingClusterMode, "CLUSTER INFO", effect, err)
 	}
 }
 

@@ -89,8 +89,8 @@ func prefixOf(hooked redis.UniversalClient) func(context.Context) string {
 	}
 }
 
-// readPermissions adds findings for missing ACL permissions, for renamed commands, and for a master
-// that refuses writes. It returns an error if the script failed to run for any other reason.
+// readPermissions adds findings for missing ACL permissions, for unavailable commands, and for a
+// master that refuses writes. It returns an error if the script failed to run for any other reason.
 func (m *MasterHealth) readPermissions(r *replies, s *Config) error {
 	var missing, optional, renamed, renamedOptional, refusals []string
 	var reason, unknown error
@@ -117,12 +117,17 @@ func (m *MasterHealth) readPermissions(r *replies, s *Config) error {
 	for i := 0; i+1 < len(refusals); i += 2 {
 		command, err := refusals[i], errors.New(refusals[i+1])
 		isOptional := command == "MGET" || command == "PTTL"
+		isDenied := transport.CauseOfText(err.Error()) == transport.CauseNoRights
 		switch {
 		case m.findRefusal(err) == nil: // not a permission problem; findRefusal added a finding
 		case isUnknownCommand(err) && isOptional:
 			renamedOptional, unknown = append(renamedOptional, command), err
 		case isUnknownCommand(err):
 			renamed, unknown = append(renamed, command), err
+		case !isDenied && isOptional:
+			m.addRefused(FindingFewRights, command+" in scripts", "so locking takes extra commands", err)
+		case !isDenied:
+			m.addRefused(FindingMissingRights, command+" in scripts", "which locks need", err)
 		case isOptional:
 			optional = append(optional, command)
 		default:

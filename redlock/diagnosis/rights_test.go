@@ -1,11 +1,15 @@
 package diagnosis_test
 
 import (
+	"bytes"
+	"context"
+	"net"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/assert"
 
+	"github.com/quorumlock/quorumlock/internal/misconfig"
 	"github.com/quorumlock/quorumlock/redlock/diagnosis"
 )
 
@@ -54,4 +58,27 @@ func TestExamineNamesTheSettingOrPermissionToChange(t *testing.T) {
 			assert.ErrorContains(t, finding, tt.wantText)
 		})
 	}
+}
+
+func TestExamineFindsThatScriptsCannotReadTheTime(t *testing.T) {
+	master := startServer(t, "SCRIPT FLUSH") // EVALSHA must not find the original script
+	dialer := func(_ context.Context, network, addr string) (net.Conn, error) {
+		conn, err := net.Dial(network, addr)
+		return timelessConn{conn}, err
+	}
+
+	for _, keys := range []string{"~*", "~order:*"} {
+		runCommands(t, master, "ACL SETUSER locks reset on >secret &* +@all "+keys)
+
+		health := examineWith(t, redis.Options{Addr: master.Addr(), Username: "locks", Password: "secret", Dialer: dialer})
+
+		assert.ErrorIs(t, mustFind(t, health, diagnosis.FindingMissingRights), misconfig.ErrRefusedCommand, keys)
+	}
+}
+
+// A timelessConn replaces TIME in each script with a command that no script may call.
+type timelessConn struct{ net.Conn }
+
+func (c timelessConn) Write(data []byte) (int, error) {
+	return c.Conn.Write(bytes.ReplaceAll(data, []byte("'TIME'"), []byte("'EXEC'")))
 }

@@ -17,9 +17,10 @@ import (
 // commands rather than the script, so only the GET permission is required.
 //
 // The reply is Gone if the key does not exist. Otherwise Holder is the key's value and Quiet is its
-// remaining TTL, which is [clock.Forever] if the key never expires and [UnknownLife] if the user is
-// not permitted to query it. If the key is not a string, both Err and Quiet are set. Time is 0 if
-// the user is not permitted to read the master's clock.
+// remaining TTL, which is [clock.Forever] if the key never expires and [UnknownLife] if the master
+// refuses PTTL. Token is then 0 if the user lacks permission, and 1 if the command is unavailable.
+// If the key is not a string, both Err and Quiet are set. Time is 0 if the user is not permitted to
+// read the master's clock.
 func LookRequest(name, key string) Request { return Request{Op: OpLook, Name: name, Value: key} }
 
 // TokenKey returns {name}:fence:token, given the key of a lock or slot. A master's counter normally
@@ -39,7 +40,7 @@ func NotedToken(text, value string) Token {
 }
 
 // UnknownLife is the [Reply.Quiet] for a [LookRequest] when the key's TTL is unknown because the
-// user is not permitted to run PTTL.
+// master refuses PTTL.
 const UnknownLife time.Duration = -1
 
 // LastSlotRequest returns a request that finds the highest slot in use among a lock's slots 0
@@ -145,8 +146,10 @@ func lookReply(text *redis.StringCmd, life *redis.IntCmd) Reply {
 	switch {
 	case errors.Is(text.Err(), redis.Nil) || life.Val() == gone:
 		return Reply{Status: Gone}
-	case life.Err() != nil:
+	case CauseOf(life.Err()) == CauseNoRights:
 		reply.Quiet = UnknownLife
+	case life.Err() != nil:
+		reply.Quiet, reply.Token = UnknownLife, 1
 	case life.Val() == lasting:
 		reply.Quiet = clock.Forever
 	default:

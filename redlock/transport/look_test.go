@@ -32,6 +32,12 @@ func TestLookReplyCombinesAKeysValueAndTTL(t *testing.T) {
 			want: Reply{Holder: "holder", Quiet: UnknownLife},
 		},
 		{
+			name: "PTTL is renamed",
+			get:  holder,
+			pttl: redis.NewIntResult(0, scriptError("ERR unknown command 'pttl'")),
+			want: Reply{Holder: "holder", Quiet: UnknownLife, Token: 1},
+		},
+		{
 			name: "another type",
 			get:  redis.NewStringResult("", wrongType),
 			pttl: pttl(1000),
