@@ -34,12 +34,19 @@ func Modules(t testing.TB, dir string, packages ...string) {
 }
 
 // Missing skips a test because a prerequisite is missing, or fails it if [RequireVar] is set to 1.
-// It also prevents go test from reusing the package's result.
 func Missing(t testing.TB, reason string) {
 	t.Helper()
 	if os.Getenv(RequireVar) == "1" {
 		t.Fatalf("%s, but %s=1 forbids skipping", reason, RequireVar)
 	}
+	Impossible(t, reason)
+}
+
+// Impossible skips a test even if [RequireVar] is set, because installing a program would not help.
+// It adds the reason to the list that make test prints, and prevents go test from reusing the
+// package's result.
+func Impossible(t testing.TB, reason string) {
+	t.Helper()
 	preventCaching(t)
 	if path := os.Getenv(skipsVar); path != "" {
 		file, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
