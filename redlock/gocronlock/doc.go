@@ -31,10 +31,9 @@
 //	}
 //
 // A run can also be repeated, if a scheduler is paused before it gets the lock or the masters lose
-// their data. The guard accepts both runs, so if a repeat does harm, make the job idempotent with
-// the job_run table of this recipe:
+// their data. The guard accepts both runs, so if a repeat does harm, run that job with this
+// recipe instead of gocron:
 // https://github.com/quorumlock/quorumlock/blob/main/docs/guide/go-recipes.md#if-a-repeat-does-harm.
-// Copy only its transaction, because the whole recipe would wait for the lock that the locker holds.
 //
 // # The elector
 //
