@@ -205,6 +205,38 @@ func TestRunLeavesDaemonsOnRequest(t *testing.T) {
 	assert.NoError(t, syscall.Kill(daemon, syscall.SIGKILL), "the daemon must still exist")
 }
 
+// The guide warns of this, and advises --limit instead of timeout.
+func TestRunSparesAStepUnderTimeoutOnlyIfItLeavesDaemons(t *testing.T) {
+	t.Parallel()
+	tests := map[string]struct {
+		leaveDaemons bool
+		wrapper      string
+		wantSpared   bool
+	}{
+		"timeout":                     {wrapper: "timeout 100"},
+		"--leave-daemons":             {leaveDaemons: true},
+		"--leave-daemons and timeout": {leaveDaemons: true, wrapper: "timeout 100", wantSpared: true},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := startMasters(t, 1)
+			p := startRedlock(t, c.env(), "run", "--key", "k", shortTTL, fmt.Sprint("--leave-daemons=", tt.leaveDaemons),
+				"sh", "-c", "exec 2>&-; "+tt.wrapper+" sh -c 'echo $$; exec sleep 100'; true")
+			step := p.nextNumber()
+
+			c.do("DEL k")
+			p.wait().assertExit(t, exitLockLost)
+
+			if tt.wantSpared {
+				assert.NoError(t, syscall.Kill(step, syscall.SIGKILL), "the step must still exist")
+			} else {
+				awaitExit(t, step)
+			}
+		})
+	}
+}
+
 func TestLeadSurvivesAnErrorPipeThatIsClosedOrFull(t *testing.T) {
 	t.Parallel()
 	faults := map[string]func(t *testing.T, r, w *os.File){
