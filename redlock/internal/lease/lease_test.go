@@ -560,3 +560,76 @@ func TestCancelingAContextLeavesTheLeaseValid(t *testing.T) {
 	require.ErrorIs(t, ctx.Err(), context.Canceled)
 	require.NoError(t, h.Err())
 }
+
+// No call has noticed the expiry yet, and the extension itself was quick enough.
+func TestProlongDoesNotReviveALeaseThatExpiredUnnoticed(t *testing.T) {
+	h := newHolder(t)
+	h.clock.Advance(validity - time.Second)
+	requested := h.clock.Now()
+	h.clock.Advance(time.Second)
+
+	assert.False(t, h.Prolong(requested, ttl))
+	h.requireLeft(0)
+}
+
+// A hookedClock calls onNow before each reading.
+type hookedClock struct {
+	clock.Clock
+	onNow func()
+}
+
+func (c hookedClock) Now() clock.Reading {
+	c.onNow()
+	return c.Clock.Now()
+}
+
+func TestProlongFailsIfTheLockIsLostDuringTheCall(t *testing.T) {
+	h := newHolder(t)
+	readings := 0
+	h.Terms.Clock = hookedClock{h.clock, func() {
+		if readings++; readings == 2 { // the first reading finds the lease valid
+			h.End(lease.ErrLost)
+		}
+	}}
+
+	assert.False(t, h.Prolong(h.clock.Now(), ttl))
+}
+
+func TestErrBlamesTheExtensionLimitOnlyIfTheLeaseReachedIt(t *testing.T) {
+	const lifetime = ttl + time.Second
+	for limit, want := range map[time.Duration]string{lifetime: "limit of 11s", 2 * lifetime: "not extended"} {
+		h := newHolder(t)
+		h.Terms.AutoExtendLimit = limit
+		h.clock.Advance(time.Second)
+		require.True(t, h.Prolong(h.clock.Now(), ttl))
+
+		h.clock.Advance(ttl)
+
+		assert.ErrorContains(t, h.Err(), want)
+	}
+}
+
+// A hookedParent calls onCancel as soon as a context that is derived from it is canceled.
+type hookedParent struct {
+	context.Context
+	onCancel func()
+}
+
+func (hookedParent) Value(any) any { return nil } // makes package context use AfterFunc
+
+func (p hookedParent) AfterFunc(func()) (stop func() bool) {
+	return func() bool {
+		p.onCancel()
+		return true
+	}
+}
+
+func TestEndCancelsEveryContextEvenIfOneIsDetachedMeanwhile(t *testing.T) {
+	h := newHolder(t)
+	h.Attach(lease.NewContext(hookedParent{t.Context(), h.DropEnded}, h.Err))
+	second := h.attach()
+
+	h.End(lease.ErrLost)
+
+	assert.ErrorIs(t, cause(second), lease.ErrLost)
+}

@@ -35,19 +35,76 @@ func countSurveys(op transport.Op, replies []slotStates) (*SlotChoice, *Ballot) 
 	request := transport.Request{Op: op, AnySlot: true, Kind: transport.Kind{Slots: 3, Slot: 1}}
 	c, b := new(SlotChoice), newBallotOfFive(request)
 	for master, states := range replies {
-		survey := &transport.Survey{Offered: int16(slices.Index(states[:], offered)), Holders: make([]string, 3)}
-		for slot, state := range states {
-			if state != offered && state != free {
-				survey.Holders[slot] = clientValue(state)
-			}
-		}
-		r := Reply{Master: master, Reply: transport.Reply{Survey: survey}}
-		if survey.Offered < 0 {
-			r.Status = transport.Gone
-		}
-		c.Count(b, r)
+		c.Count(b, states.replyOf(master))
 	}
 	return c, b
+}
+
+func (states slotStates) replyOf(master int) Reply {
+	survey := &transport.Survey{Offered: int16(slices.Index(states[:], offered)), Holders: make([]string, 3)}
+	for slot, state := range states {
+		if state != offered && state != free {
+			survey.Holders[slot] = clientValue(state)
+		}
+	}
+	r := Reply{Master: master, Reply: transport.Reply{Survey: survey}}
+	if survey.Offered < 0 {
+		r.Status = transport.Gone
+	}
+	return r
+}
+
+// The client has acted on slot 0, so a late quorum for slot 2 must not win the ballot.
+func TestSlotChoiceKeepsItsSlotOnceSettled(t *testing.T) {
+	choice, b := countSurveys(transport.OpAcquire, []slotStates{{offered, free, free}})
+	b.TimedOut = true
+
+	choice.Settle()
+	for master := 1; master < 5; master++ {
+		choice.Count(b, slotStates{free, free, offered}.replyOf(master))
+	}
+
+	assert.Equal(t, int16(0), choice.Slot)
+	assert.Equal(t, 1, b.Yes(), "grants")
+	assert.True(t, b.TimedOut, "a late reply must not undo the timeout")
+}
+
+// A waiter's turn counts for every free slot, so the last reply gives slot 2 the most grants.
+func TestSlotChoiceKeepsItsSlotOnceWon(t *testing.T) {
+	turn := slotStates{client1, offered, free}
+
+	choice, _ := countSurveys(transport.OpWait, []slotStates{turn, turn, turn, {client1, client2, offered}})
+
+	assert.Equal(t, int16(1), choice.Slot)
+}
+
+func TestSlotChoiceInterpretsAReplyThatIsNotAGrant(t *testing.T) {
+	tests := map[string]struct {
+		op   transport.Op
+		want Answer
+	}{
+		"a waiter is offered a slot":        {op: transport.OpWait, want: Granted},
+		"the offered slot has not been set": {op: transport.OpAcquire, want: Elsewhere},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			choice, b := countSurveys(tt.op, nil)
+			reply := slotStates{client1, offered, client2}.replyOf(0)
+			reply.Status = transport.Gone
+
+			choice.Count(b, reply)
+
+			assert.Equal(t, tt.want, b.Votes[0].Answer)
+		})
+	}
+}
+
+func TestSlotChoiceKeepsAMastersError(t *testing.T) {
+	choice, b := countSurveys(transport.OpAcquire, nil)
+
+	choice.Count(b, failure)
+
+	assert.ErrorIs(t, b.Votes[0].Err, failure.Err)
 }
 
 // A pick is the slot that a SlotChoice has selected, and the number of masters that grant it.
@@ -228,6 +285,11 @@ func TestNextSlotMoveStartsOverIfTheChosenSlotIsTaken(t *testing.T) {
 		"slot is taken": {
 			replies: []Reply{heldBy(1), heldBy(1), heldBy(1)},
 			rounds:  MaxContestRounds - 1,
+			want:    MakeWay,
+		},
+		"slot is free, but was not granted": {
+			replies: []Reply{grant(5), noKey, noKey},
+			rounds:  1,
 			want:    MakeWay,
 		},
 		"no rounds are left": {

@@ -74,7 +74,7 @@ func TestChooseTokenAcceptsOnlyEqualCounters(t *testing.T) {
 func TestChooseTokenForANewClientAvoidsAClockThatIsFarAhead(t *testing.T) {
 	const second = 1_000_000 // tokens are in microseconds
 	b := countReplies(transport.Request{Token: 1}, NoChoice{},
-		grantOwnTime(5*second), grantOwnTime(9_000_000*second), grantOwnTime(6*second))
+		grantOwnTime(9_000_000*second), grantOwnTime(5*second), grantOwnTime(6*second))
 
 	// The token is the earliest time plus transport.Tolerance, which is 2 s.
 	assert.Equal(t, Step{Action: Confirm, Token: 7 * second, Hurry: true}, ChooseToken(b))
@@ -116,6 +116,32 @@ func TestChooseTokenComparesACounterWithItsOwnMastersTime(t *testing.T) {
 			assert.Equal(t, Step{Action: Confirm, Token: tt.want}, ChooseToken(b))
 		})
 	}
+}
+
+func TestChooseTokenAcceptsACounterThatIsMeantToBeBehindTheClocks(t *testing.T) {
+	reply := Reply{Reply: transport.Reply{Token: 200, Time: 300}}
+	requests := map[string]transport.Request{
+		"the masters took the proposal":     {Token: 200},
+		"the masters count without a clock": {Token: 0},
+		"readers share an old token":        {Token: 100, Kind: transport.Kind{Shared: true}},
+	}
+	for name, request := range requests {
+		b := countReplies(request, NoChoice{}, reply, reply, reply)
+
+		assert.Equal(t, Step{Action: Accept, Token: 200}, ChooseToken(b), name)
+	}
+}
+
+func TestBallotListsAMasterWhoseCounterIsAheadAsLackingTheToken(t *testing.T) {
+	b := plainBallot(transport.OpConfirm, grant(5), counterAhead(9))
+
+	assert.Equal(t, []int{1}, b.Masters(Vote.Lacks))
+}
+
+func TestTokenChoiceFollowsTheQuorumRatherThanTheFirstReply(t *testing.T) {
+	b := countReplies(transport.Request{}, new(TokenChoice), grant(9), grant(5), grant(5), grant(5))
+
+	assert.Equal(t, Step{Action: Accept, Token: 5}, ChooseToken(b))
 }
 
 func TestAfterConfirmNeedsAQuorum(t *testing.T) {

@@ -45,6 +45,9 @@ func TestSlotChoiceCountsOneSlot(t *testing.T) {
 			wantGrants: 2,
 			wantKeys:   3,
 		},
+		"a survey lacks some slots": {
+			replies: []Reply{{Reply: transport.Reply{Survey: &transport.Survey{Holders: []string{""}}}}},
+		},
 		// A reply without a survey of the slots counts as a failure.
 		"the masters do not support slots": {
 			replies: []Reply{grant(1), grant(1), grant(1)},
@@ -104,6 +107,19 @@ func TestExtensionEndsTheLeaseIfAQuorumLacksTheKey(t *testing.T) {
 			assert.Equal(t, tt.wantEnds, ends, "whether the lease ends")
 		})
 	}
+}
+
+// With a quorum of four, two missing keys prevent an extension, but cannot let another client in.
+func TestExtensionKeepsALeaseThatNoQuorumCanExtendOrTake(t *testing.T) {
+	b := NewBallot(&transport.Request{Op: transport.OpExtend}, 4, make([]Vote, 5))
+	for master := range 2 {
+		NoChoice{}.Count(&b, Reply{Master: master, Reply: noKey.Reply})
+	}
+
+	outcome, ends := Extension(&b)
+
+	assert.Equal(t, Expired, outcome)
+	assert.False(t, ends, "whether the lease ends")
 }
 
 // The first release may have deleted a key even though its reply was lost.
@@ -275,6 +291,10 @@ func TestNextMoveLetsTheSmallestValueLead(t *testing.T) {
 			replies: []Reply{grant(5), grant(5), heldBy(6), heldBy(9), heldBy(9)},
 			want:    Lead,
 		},
+		"a rival's key on a rejoining master counts only as a missing vote": {
+			replies: []Reply{grant(5), grant(5), heldBy(6), failure, {Reply: heldBy(9).Reply, RejoinsIn: time.Second}},
+			want:    Lead,
+		},
 		"the only rival stays": {
 			replies: []Reply{grant(5), grant(5), heldBy(9), heldBy(9)},
 			want:    Finish,
@@ -330,6 +350,13 @@ func TestNextMoveLetsTheSmallestValueLead(t *testing.T) {
 			assert.Equal(t, tt.want, NextMove(b, standing))
 		})
 	}
+}
+
+func TestNextMoveLetsOnlyAWriterOutnumberTheReaders(t *testing.T) {
+	reader := transport.Request{Kind: transport.Kind{Shared: true}}
+	b := countReplies(reader, NoChoice{}, grant(5), grant(5), heldByReaders, otherLibrary(1), failure)
+
+	assert.Equal(t, Finish, NextMove(b, Standing{Value: ourValue, Rivals: noRivalStays}))
 }
 
 // We have the smallest value in this split vote, so we lead until a limit is reached. Slow means that
