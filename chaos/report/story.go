@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/internal/infer"
 )
 
 // A Key identifies a [Cell] within a run.
@@ -134,7 +134,7 @@ type span struct {
 }
 
 // leaseOver is the kind of the synthetic events added by withLeaseEnds.
-const leaseOver chaos.Kind = "over"
+const leaseOver = infer.LeaseOver
 
 // withLeaseEnds returns a copy of h with an event for each lease that expires while its holder is
 // still in the critical section. These events replace that holder's Expired events.
@@ -200,9 +200,8 @@ func holdSpans(events chaos.History) (spans []span) {
 
 // The names of the faults that change how a span is drawn; see [chaos.Event.FaultName].
 const (
-	lateWrite      = "late-write"
-	cutFromReplica = "cut-replica"
-	failedOver     = "forget"
+	lateWrite  = "late-write"
+	failedOver = "forget"
 )
 
 // lastingFaults are the kinds of fault that have a duration. All other faults are treated as
@@ -211,11 +210,6 @@ var lastingFaults = []chaos.FaultKind{chaos.FaultPause, chaos.FaultKill, chaos.F
 
 // faultClass returns the CSS class for the fault of e.
 func faultClass(e chaos.Event) string { return string(cmp.Or(e.Fault, "other")) }
-
-// jumps reports whether e is a clock jump of a known size.
-func jumps(e chaos.Event) bool {
-	return e.Kind == chaos.Began && e.Amount != 0 && (e.FaultName == "clock" || e.FaultName == "client-clock")
-}
 
 // sendsLateWrite reports whether e is the sending of a write that the network delays. A plan's
 // fault of the same name has an amount, and marks only the injection.
@@ -232,44 +226,16 @@ func faultSpans(events chaos.History) (spans []span) {
 			continue
 		}
 		s := span{actor: e.Actor, kind: faultClass(e), from: i, to: i}
-		if jumps(e) && endsAnother[i] {
+		if infer.IsJump(e) && endsAnother[i] {
 			continue // the clock is right again
 		}
-		if n := faultEnd(e, events[i+1:]); n >= 0 {
+		if n := infer.FaultEnd(e, events[i+1:]); n >= 0 {
 			s.to = i + 1 + n
-			endsAnother[s.to] = jumps(e)
+			endsAnother[s.to] = infer.IsJump(e)
 		} else if slices.Contains(lastingFaults, e.Fault) && e.FaultName != failedOver {
 			s.to, s.open = len(events)-1, true
 		}
 		spans = append(spans, s)
 	}
 	return spans
-}
-
-// faultEnd returns the index of the later event at which a fault is over, or -1. If no end was
-// recorded, a paused client or master is assumed to resume at its next event, and a plan's
-// partition to last as long as planned.
-func faultEnd(fault chaos.Event, later chaos.History) int {
-	unreachable := strings.Split(fault.Peers, ", ") // a partition may heal one master at a time
-	for i, e := range later {
-		if e.Actor != fault.Actor {
-			continue
-		}
-		if e.Kind == chaos.Ended && e.Fault == fault.Fault {
-			healed := strings.Split(e.Peers, ", ")
-			unreachable = slices.DeleteFunc(unreachable, func(m string) bool { return slices.Contains(healed, m) })
-		}
-		jumpsBack := jumps(fault) && jumps(e) && e.Amount == -fault.Amount
-		promotesReplica := fault.FaultName == cutFromReplica && e.FaultName == failedOver
-		if len(unreachable) == 0 || jumpsBack || promotesReplica {
-			return i
-		}
-	}
-	switch {
-	case fault.Fault == chaos.FaultPause:
-		return slices.IndexFunc(later, func(e chaos.Event) bool { return e.Actor == fault.Actor && e.Kind != leaseOver })
-	case fault.Fault == chaos.FaultPartition && fault.Amount > 0:
-		return slices.IndexFunc(later, func(e chaos.Event) bool { return e.At >= fault.At+fault.Amount })
-	}
-	return -1
 }

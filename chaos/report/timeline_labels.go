@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/check"
+	"github.com/quorumlock/quorumlock/chaos/internal/infer"
 	"github.com/quorumlock/quorumlock/chaos/play"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -111,22 +112,22 @@ const restartsEmpty = "restarts empty, without the lock's key"
 
 // faultLabels maps the name of a fault to the label of its injection.
 var faultLabels = map[string]string{
-	"pause":        "paused",
-	"suspend":      "suspended",
-	"hang":         "hangs",
-	"kill":         "killed",
-	"crash":        "killed",
-	"restart":      "restarts",
-	"amnesia":      restartsEmpty,
-	"power-loss":   "loses power",
-	"evict":        "evicts keys",
-	"drop-key":     "loses the lock's key",
-	"fail-writes":  "rejects writes",
-	"slow":         "clock rate changes",
-	"counter":      "counter is ahead",
-	lateWrite:      "its next write is delayed",
-	cutFromReplica: "cannot reach its replica",
-	failedOver:     "fails over to its replica",
+	"pause":       "paused",
+	"suspend":     "suspended",
+	"hang":        "hangs",
+	"kill":        "killed",
+	"crash":       "killed",
+	"restart":     "restarts",
+	"amnesia":     restartsEmpty,
+	"power-loss":  "loses power",
+	"evict":       "evicts keys",
+	"drop-key":    "loses the lock's key",
+	"fail-writes": "rejects writes",
+	"slow":        "clock rate changes",
+	"counter":     "counter is ahead",
+	lateWrite:     "its next write is delayed",
+	"cut-replica": "cannot reach its replica",
+	failedOver:    "fails over to its replica",
 }
 
 // began describes the injection of a fault. Old stories record only the fault's kind.
@@ -137,7 +138,7 @@ func (l *labeler) began(e chaos.Event) string {
 		return "cannot reach " + peers(e) + textIf(holds, " to extend its lease")
 	case e.Fault == chaos.FaultPause && l.asking[e.Actor]:
 		return "paused while acquiring"
-	case jumps(e):
+	case infer.IsJump(e):
 		return "clock jumps " + textIf(e.Amount > 0, "+") + e.Amount.String()
 	case sendsLateWrite(e):
 		return "sends a write, which the network delays"
