@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/check"
+	"github.com/quorumlock/quorumlock/chaos/internal/infer"
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
@@ -34,6 +35,9 @@ type Event struct {
 	Clash  bool `json:"clash"`  // conflicting clients are in the critical section afterward
 	Damage bool `json:"damage"` // the event corrupted the resource
 
+	// End is the index of the event at which the fault that began here is over, or 0 if there is none.
+	End int `json:"end,omitempty"`
+
 	Sentence string `json:"sentence"` // narration shown during playback
 }
 
@@ -43,7 +47,7 @@ func (r *Run) has(match func(Event) bool) bool { return slices.ContainsFunc(r.Ev
 func (r *Run) describe(scheme chaos.Scheme, h chaos.History, v check.Verdict, rerunWith func(chaos.Guard) chaos.Outcome) {
 	var holders check.Holders
 	tokens := ShortTokensOf(h)
-	for _, e := range h {
+	for i, e := range h {
 		e = tokens.renumber(e)
 		holders.Observe(e)
 		// Judge only the current holders' grants, to see whether any of them conflict.
@@ -51,6 +55,11 @@ func (r *Run) describe(scheme chaos.Scheme, h chaos.History, v check.Verdict, re
 		e = r.Plan.Guard.Judged(e)
 		e.Text = e.Describe()
 		event := Event{Event: e, Clash: clash, Damage: e.Lost || e.Stale}
+		if e.Kind == chaos.Began {
+			if n := infer.FaultEnd(e, h[i+1:]); n >= 0 {
+				event.End = i + 1 + n
+			}
+		}
 		event.Sentence = r.narrate(event, holders)
 		r.Events = append(r.Events, event)
 	}

@@ -205,8 +205,13 @@ const (
 )
 
 // lastingFaults are the kinds of fault that have a duration. All other faults are treated as
-// instantaneous, unless the history records their end.
+// instantaneous, unless the history records their end or their planned duration.
 var lastingFaults = []chaos.FaultKind{chaos.FaultPause, chaos.FaultKill, chaos.FaultPartition, chaos.FaultClock}
+
+// lasts reports whether a fault is still in effect after its injection.
+func lasts(fault chaos.Event) bool {
+	return infer.Duration(fault) > 0 || slices.Contains(lastingFaults, fault.Fault) && fault.FaultName != failedOver
+}
 
 // faultClass returns the CSS class for the fault of e.
 func faultClass(e chaos.Event) string { return string(cmp.Or(e.Fault, "other")) }
@@ -232,7 +237,7 @@ func faultSpans(events chaos.History) (spans []span) {
 		if n := infer.FaultEnd(e, events[i+1:]); n >= 0 {
 			s.to = i + 1 + n
 			endsAnother[s.to] = infer.IsJump(e)
-		} else if slices.Contains(lastingFaults, e.Fault) && e.FaultName != failedOver {
+		} else if lasts(e) {
 			s.to, s.open = len(events)-1, true
 		}
 		spans = append(spans, s)

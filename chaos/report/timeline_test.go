@@ -159,6 +159,22 @@ func TestTimelineShowsHowLongFaultsLast(t *testing.T) {
 			want:   []string{"partition begins", "partition ends, kill once", ""},
 		},
 		{
+			name:    "a plan's hang lasts as long as planned",
+			history: chaos.History{{Actor: "C", Kind: chaos.Began, Fault: "pause", Amount: 5 * ms}, {At: 5 * ms}, {At: 6 * ms}},
+			column:  "C",
+			want:    []string{"pause begins", "pause ends", ""},
+		},
+		{
+			name: "a promotion ends a kill",
+			history: chaos.History{
+				{Actor: "A", Kind: chaos.Began, Fault: "kill", FaultName: "kill"},
+				{Actor: "A", Kind: chaos.Began, Fault: "memory", FaultName: "forget"},
+				oneAsks,
+			},
+			column: "A",
+			want:   []string{"kill begins", "kill ends, memory once", ""},
+		},
+		{
 			name:    "a killed client stays dead",
 			history: chaos.History{twoAsks, event("1", chaos.Died, "kill"), twoAsks},
 			column:  "1",

@@ -32,35 +32,63 @@ const isStep = (f) => f.kind === 'clock' || f.kind === 'client-clock';
 const nameOf = (f) => kindOf(f)[0].replace('#', 'client ' + f.client);
 const labelOf = (f) => nameOf(f) + (f.length ? ` ${isStep(f) && f.length > 0 ? '+' : ''}${duration(f.length)}` : '');
 
+// isPromotion reports whether a replica takes over in e. A plan's own failover has an amount.
+const isPromotion = (e) => e.fault_name === 'forget' && !e.amount_ns;
+
+// promotionDuring returns the event in which the Sentinels cut a plan's fault short, if they do.
+function promotionDuring(f) {
+  const injects = (e) => e.at === f.at && e.actor === f.master && e.fault_name === f.kind;
+  const ends = run.Events.filter(injects).map(endOf);
+  return ends.find((end) => end && isPromotion(end) && end.at < f.at + f.length);
+}
+
+// plannedBand returns the times and the labels with which a plan's fault is drawn.
+function plannedBand(f) {
+  const promotion = promotionDuring(f);
+  if (promotion) return {at: f.at, to: promotion.at, labels: [f.kind === 'hang' ? 'hangs' : 'is down']};
+  const labels = [labelOf(f) + (f.missed ? ' (did not happen)' : '')];
+  if (isCut(f)) return {at: f.at, to: f.missed ? f.at : Infinity, labels};
+  return {at: f.at, to: f.at + Math.abs(f.length), labels, hasGrip: !!f.length};
+}
+
 // placeFaults returns the faults to draw, each with its box and label. A plan's fault takes up a
 // whole row, so that it keeps its row while the reader drags it.
 function placeFaults() {
-  if (!plan.scenario) return plan.faults.map((f) => Object.assign(f, {box: boxOf(f), left: 0, right: axis.width}));
+  if (!plan.scenario) {
+    const wholeRow = {left: 0, right: axis.width};
+    return plan.faults.map((f) => Object.assign(f, wholeRow, {box: boxOf(plannedBand(f))}));
+  }
   return scriptedFaults().map((f) => {
     const box = boxOf(f);
-    return {...f, box, left: Math.min(box.left, box.labelLeft), right: Math.max(box.left + box.width, box.labelLeft + widthOf(box.label))};
+    const left = Math.min(box.left, box.labelLeft);
+    const right = Math.max(box.left + box.width, box.labelLeft + widthOf(box.label));
+    return {...f, box, left, right};
   });
 }
 
-// boxOf returns a fault's position, and the longest label that fits inside or beside it.
-function boxOf(f) {
-  const draggable = !plan.scenario, hasGrip = draggable && f.length;
-  // The resize grip extends into the margin.
-  const [least, margin] = !draggable ? [26, 0] : touchLayout.matches ? [36, 34] : [26, 16];
-  const left = Math.min(axis.x(f.at), axis.width - least - margin);
-  const endless = f.endless ?? (isCut(f) && !f.missed), end = endless ? axis.width : axis.x(f.at + Math.abs(f.length));
-  const width = f.length || endless ? clamp(end - left, least, axis.width - left - margin) : least - 10;
-  const after = left + width + (hasGrip && touchLayout.matches ? 32 : 0);
-  const fitsInside = (label) => widthOf(label) + (hasGrip ? 10 : 0) <= width;
-  const labelMayStandApart = draggable || width <= least; // beside a wide band, it would seem to come later
-  const labels = f.labels ?? [labelOf(f) + (f.missed ? ' (did not happen)' : '')];
+// boxOf returns the position of a fault's band, and the longest label that fits inside or beside it.
+function boxOf({at, to, labels, hasGrip}) {
+  const draggable = !plan.scenario;
+  const forFinger = draggable && touchLayout.matches;
+  const minBand = forFinger ? 36 : 26;
+  const minWidth = to > at ? minBand : minBand - 10;
+  const gripMargin = forFinger ? 34 : 16; // the grip extends beyond the band
+  const limit = axis.width - (hasGrip ? gripMargin : 0);
+  const left = Math.min(axis.x(at), limit - minWidth);
+  const width = clamp(axis.x(to) - left, minWidth, limit - left);
+
+  const withLabel = (label, labelLeft) => ({left, width, hasGrip, label, labelLeft});
+  const after = left + width + (hasGrip && forFinger ? 32 : 0);
+  // Beside a wide band, a label would seem to come later.
+  const mayStandApart = draggable || width <= minBand;
   for (const label of labels) {
-    if (fitsInside(label)) return {left, width, label, labelLeft: left};
-    if (labelMayStandApart && after + widthOf(label) <= axis.width) return {left, width, label, labelLeft: after};
-    if (labelMayStandApart && widthOf(label) <= left) return {left, width, label, labelLeft: left - widthOf(label)};
+    const needed = widthOf(label);
+    if (needed + (hasGrip ? 10 : 0) <= width) return withLabel(label, left);
+    if (mayStandApart && after + needed <= axis.width) return withLabel(label, after);
+    if (mayStandApart && needed <= left) return withLabel(label, left - needed);
   }
-  const label = labels.at(-1); // it overhangs its fault, but must not leave the picture
-  return {left, width, label, labelLeft: clamp(left, 0, axis.width - widthOf(label))};
+  const shortest = labels.at(-1); // it overhangs its fault, but must not leave the picture
+  return withLabel(shortest, clamp(left, 0, axis.width - widthOf(shortest)));
 }
 
 // drawFaults reuses the existing elements, because one of them may be focused or being touched.
@@ -81,7 +109,7 @@ function drawFaults(faults) {
     text.textContent = label;
     text.style.left = `${labelLeft - left}px`;
     text.classList.toggle('p-after', labelLeft >= left + width);
-    grip.hidden = !f.length || e.disabled;
+    grip.hidden = !f.box.hasGrip;
     grip.classList.toggle('p-invite', i === 0 && $('start').value === textOf(plan));
   });
   fillForm();

@@ -6,20 +6,17 @@ const lasting = ['pause', 'suspend', 'hang', 'kill', 'cut', 'cut-replica', 'isol
 
 const peersOf = (e) => e.peers?.split(', ') ?? [];
 
-// ends reports whether a later event of the same actor ends the fault that e began.
-function ends(later, e) {
-  if (later.kind === 'ended') return later.fault === e.fault && peersOf(e).every((master) => peersOf(later).includes(master));
-  if (isStep({kind: e.fault_name})) return later.fault_name === e.fault_name && later.amount_ns === -e.amount_ns;
-  return e.fault_name === 'cut-replica' && later.fault_name === 'forget';
-}
+// endOf returns the event that ends the fault that e began, if any does.
+const endOf = (e) => e.end ? run.Events[e.end] : undefined;
 
 function scriptedFaults() {
-  const corrections = new Set(); // a clock jump that corrects another one is not a fault of its own
-  return run.Events.flatMap((e, i) => {
-    if (e.kind !== 'began' && e.kind !== 'died' || corrections.has(e)) return [];
-    const end = run.Events.slice(i + 1).find((later) => later.actor === e.actor && ends(later, e));
-    if (e.fault === 'clock') corrections.add(end);
-    const f = {client: e.actor, kind: e.fault_name, at: e.at, length: end ? end.at - e.at : 0, endless: !end && lasting.includes(e.fault_name)};
+  // A clock jump that corrects another one is not a fault of its own.
+  const corrections = run.Events.filter((e) => e.fault === 'clock').map(endOf);
+  const beginsFault = (e) => ['began', 'died'].includes(e.kind) && !corrections.includes(e);
+  return run.Events.filter(beginsFault).map((e) => {
+    const end = endOf(e);
+    const openEnd = lasting.includes(e.fault_name) ? Infinity : e.at;
+    const f = {client: e.actor, kind: e.fault_name, at: e.at, to: end?.at ?? openEnd};
     return {...f, labels: scriptedLabels(e, end) ?? [nameOf(f)]};
   });
 }
@@ -42,8 +39,8 @@ function scriptedLabels(e, end) {
     case 'cut':
       return partitionLabels(e);
     case 'kill': {
-      const restart = end && kinds[end.fault_name][0];
-      if (!restart) return ['is down'];
+      if (end?.kind !== 'ended') return ['is down']; // a promotion has its own label
+      const restart = nameOf({kind: end.fault_name});
       return end.at > e.at ? [`is down, then ${restart}`] : [`crashes and ${restart}`, restart];
     }
     case 'clock':
