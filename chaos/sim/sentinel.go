@@ -140,6 +140,9 @@ func (g *group) promote() {
 	promoted.store.Started = longAgo
 	promoted.store.Publish = promoted.publish
 	w.masters[0] = promoted
+	if w.trace != nil {
+		w.trace.promote(old, promoted)
+	}
 	g.outage = nil
 	now := w.kernel.now // the other replica does not need a full sync
 	promoted.replication = replication{lost: now, back: now + g.upTo(replicationTick), refusesFrom: now}

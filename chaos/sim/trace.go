@@ -21,10 +21,15 @@ type Trace struct {
 	// client simply retries, so the history does not have them.
 	LateGrants []LateGrant
 
-	runner *Runner
-	owners map[string]string  // maps each lock value to its client
-	last   map[*master][]*Key // keys last seen by readKeys
-	rounds map[*transport.Request]*tracedRound
+	// Splits lists the times at which the Sentinels replaced an isolated master A. The old master
+	// keeps serving its side of the partition, so each split adds a server with that name.
+	Splits []time.Duration
+
+	runner  *Runner
+	servers map[*master]int    // see Key.Server
+	owners  map[string]string  // maps each lock value to its client
+	last    map[*master][]*Key // keys last seen by readKeys
+	rounds  map[*transport.Request]*tracedRound
 }
 
 // A Key records a period during which a master held the lock's key for a client.
@@ -33,6 +38,7 @@ type Key struct {
 	From, To       time.Duration
 	Expires        time.Duration   // later than To if the key was deleted or lost
 	Fault          chaos.FaultKind // the fault that removed the key or made it expire early, if any
+	Server         int             // 0 for the original master, and n for its successor in the nth split
 	value          string
 }
 
@@ -53,6 +59,7 @@ type Packet struct {
 	Client, Master string // an empty Master means the resource
 	Reply          bool
 	Sent, Takes    time.Duration // Takes is 0 for a lost packet
+	Server         int           // as in [Key]
 }
 
 const (
@@ -78,6 +85,7 @@ func (t *Trace) reset() {
 	*t = Trace{
 		Injected: map[int]time.Duration{},
 		runner:   &Runner{trace: t},
+		servers:  map[*master]int{},
 		owners:   map[string]string{},
 		last:     map[*master][]*Key{},
 		rounds:   map[*transport.Request]*tracedRound{},
@@ -95,6 +103,17 @@ func (t *Trace) observe(e chaos.Event) {
 			t.readKeys(m, "", e.Fault)
 		}
 	}
+}
+
+// promote records that the Sentinels have replaced a master. Usually the successor takes over the
+// old master's keys, so that the failover's event ends those that it lacks.
+func (t *Trace) promote(old, successor *master) {
+	if old.isolated {
+		t.Splits = append(t.Splits, old.kernel.now)
+	} else {
+		t.last[successor], t.last[old] = t.last[old], nil
+	}
+	t.servers[successor] = len(t.Splits)
 }
 
 // readKeys records the changes to m's keys after a request from sender, or after a fault. New values
@@ -118,7 +137,7 @@ func (t *Trace) readKeys(m *master, sender string, fault chaos.FaultKind) {
 		}
 		k := before[h.Value]
 		if k == nil {
-			k = &Key{Master: m.name, Client: t.owners[h.Value], From: now, value: h.Value}
+			k = &Key{Master: m.name, Server: t.servers[m], Client: t.owners[h.Value], From: now, value: h.Value}
 			t.Keys = append(t.Keys, k)
 		}
 		delete(before, h.Value)
@@ -194,7 +213,7 @@ func (l *link) trace(reply bool, takes time.Duration) {
 	}
 	p := Packet{Client: l.client.name, Reply: reply, Sent: w.kernel.now, Takes: takes}
 	if l.master != nil {
-		p.Master = l.master.name
+		p.Master, p.Server = l.master.name, w.trace.servers[l.master]
 	}
 	w.tracePacket(p)
 }

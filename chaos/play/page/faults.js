@@ -26,7 +26,7 @@ const palette = [
 let selected = null; // an element of plan.faults
 let drag = null;
 
-const laneOf = (f) => f.master || f.client;
+const laneOf = (f) => laneAt(f.master || f.client, f.at);
 const kindOf = (f) => kinds[f.kind] ?? [f.kind, 'other'];
 const isStep = (f) => f.kind === 'clock' || f.kind === 'client-clock';
 const nameOf = (f) => kindOf(f)[0].replace('#', 'client ' + f.client);
@@ -140,8 +140,11 @@ const resize = (f, length) => f.length = Math.sign(f.length) * clamp(Math.round(
 function moveInto(f, lane) {
   if (!lane || lane === 'resource') return;
   const side = isMaster(lane) ? 'master' : 'client';
-  const kind = isMaster(lane) === !!f.master ? f.kind : palette.find((p) => p.client === f.kind || p.master === f.kind)?.[side];
-  if (kind) Object.assign(f, {kind, master: '', [side]: lane});
+  const staysOnItsSide = isMaster(lane) === !!f.master;
+  const counterparts = palette.find((p) => p.client === f.kind || p.master === f.kind);
+  const kind = staysOnItsSide ? f.kind : counterparts?.[side];
+  const name = isMaster(lane) ? lane[0] : lane; // a plan calls master A's successor A, too
+  if (kind) Object.assign(f, {kind, master: '', [side]: name});
 }
 
 // addFault adds a fault in the middle of the first holder's work, preferring a lane that has no

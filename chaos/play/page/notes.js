@@ -14,9 +14,11 @@ const bad = {style: '--client: var(--bad)'}, good = {style: '--client: var(--goo
 
 // A long run repeats itself, so most functions below explain only the first occurrence.
 function allNotes() {
-  const aboutTheLock = [leaseNote(), ...lateGrantNotes(), clashNote(), ...keyNotes(), denialNote(), ...tokenNotes()];
+  const aboutTheLease = [leaseNote(), ...lateGrantNotes()];
+  const aboutTheLock = [clashNote(), denialNote(), ...tokenNotes()];
+  const aboutTheMasters = [...promotionNotes(), ...keyNotes()];
   const aboutTheWork = [lateWriteNote(), ...mailNotes(), refusalNote(), lostUpdateNote()];
-  return [...aboutTheLock, ...aboutTheWork].filter(Boolean);
+  return [...aboutTheLease, ...aboutTheLock, ...aboutTheMasters, ...aboutTheWork].filter(Boolean);
 }
 
 // leaseNote marks where a holder loses the lock. If none does, it shows the reader of a plan how far
@@ -68,18 +70,28 @@ function clashNote() {
   return {lane: heading, at: clash.at, side: 'after', texts: [text], ...bad};
 }
 
+// promotionNotes marks the Sentinels' failovers in a plan, which does not list them as faults.
+function promotionNotes() {
+  if (plan.scenario) return [];
+  return run.Events.filter(isPromotion).map((e) => {
+    return {lane: laneAt(e.actor, e.at), at: e.at, texts: promotionLabels(e), ...bad};
+  });
+}
+
 // keyNotes explains, for each master, the first key that a fault ended.
 function keyNotes() {
-  return letters(plan.masters).map((master) => {
-    const key = run.keys.find((k) => k.master === master && k.fault && k.to <= endOfRun());
-    if (!key) return null;
-    const failover = run.Events.some((e) => e.actor === master && e.at === key.to && e.fault_name === 'forget');
-    const its = `client ${key.client}'s key`, hasTokens = stays.some((stay) => stay.token);
-    let texts = [`${its} is lost`];
-    if (key.fault === 'clock') texts = [`${its} expires early`];
-    else if (failover && hasTokens) texts = [`${its} and token are lost`, 'key and token are lost'];
-    return {lane: master, at: key.to, texts, ...inColorOf(key.client)};
+  return masterLanes().map((lane) => {
+    const key = run.keys.find((k) => k.lane === lane && k.fault && k.to <= endOfRun());
+    return key && {lane, at: key.to, texts: keyTexts(key), ...inColorOf(key.client)};
   });
+}
+
+function keyTexts(key) {
+  const its = `client ${key.client}'s key`;
+  if (key.fault === 'clock') return [`${its} expires early`];
+  const failsOver = (e) => e.actor === key.master && e.at === key.to && e.fault_name === 'forget';
+  const losesToken = run.Events.some(failsOver) && stays.some((stay) => stay.token);
+  return losesToken ? [`${its} and token are lost`, 'key and token are lost'] : [`${its} is lost`];
 }
 
 function lateWriteNote() {

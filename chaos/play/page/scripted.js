@@ -31,7 +31,7 @@ function scriptedLabels(e, end) {
       return acquiring ? ['is paused before it reads the replies', 'is paused while acquiring'] : ['is paused'];
     }
     case 'forget':
-      return ['fails over to its replica', 'fails over'];
+      return promotionLabels(e);
     case 'late-write':
       return ['the network delays its write', 'write delayed'];
     case 'lose-reply':
@@ -52,6 +52,13 @@ function scriptedLabels(e, end) {
       return raisesTokens ? [`${wrong}; tokens follow the clock`, `${wrong}; tokens follow it`, wrong] : [wrong];
     }
   }
+}
+
+// promotionLabels describes a failover, which is drawn in the lane of the new master.
+function promotionLabels(e) {
+  const hasOwnLane = laneAt(e.actor, e.at) !== e.actor;
+  if (hasOwnLane) return [`a replica of ${e.actor} becomes master`, 'replica promoted'];
+  return ['fails over to its replica', 'fails over'];
 }
 
 // partitionLabels says which masters a client cannot reach, and what follows from that.

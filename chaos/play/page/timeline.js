@@ -7,15 +7,36 @@ let axis; // x(time), time(x), width and ticks
 let lanes; // maps a lane's name to its top, its height and the y coordinate of its line
 let stays; // intervals that clients spent in the critical section
 
-const isMaster = (name) => /^[A-Z]$/.test(name);
+const isMaster = (name) => /^[A-Z]/.test(name);
 const titleOf = (name) => name === 'resource' ? 'database' : `${isMaster(name) ? 'master' : 'client'} ${name}`;
 const colorOf = (client) => `--client: var(--client-${(client - 1) % 5 + 1})`;
 const endOfRun = () => run.Events.at(-1)?.at ?? 0;
 
+// An isolated master keeps serving its clients after the Sentinels have replaced it, so its
+// successor gets a lane of its own, such as A2.
+const serverLane = (master, server) => server ? `${master}${server + 1}` : master;
+const peerLane = (packet) => serverLane(packet.Master, packet.Server) || 'resource';
+
+function masterLanes() {
+  const successors = run.splits.map((_, i) => serverLane('A', i + 1));
+  return [...letters(plan.masters), ...successors].sort();
+}
+
+// laneAt returns the lane of the client or master that has the given name at time t.
+function laneAt(name, t) {
+  if (name !== 'A') return name; // only master A can have Sentinels
+  return serverLane(name, run.splits.filter((split) => split <= t).length);
+}
+
 // prepare converts a run's times to milliseconds.
 function prepare(r) {
   r.Events = (r.Events ?? []).map((e) => ({...e, at: ms(e.at_ns)}));
-  r.keys = (r.Trace.Keys ?? []).map((k) => ({master: k.Master, client: k.Client, from: ms(k.From), to: ms(k.To), expires: ms(k.Expires), fault: k.Fault}));
+  r.splits = (r.Trace.Splits ?? []).map(ms);
+  r.keys = (r.Trace.Keys ?? []).map((k) => ({
+    master: k.Master, lane: serverLane(k.Master, k.Server), client: k.Client,
+    from: ms(k.From), to: ms(k.To), expires: ms(k.Expires),
+    fault: k.Fault,
+  }));
   return r;
 }
 
@@ -64,7 +85,7 @@ function stack(items, top, rowHeight) {
 function newLanes(faults, notes) {
   const all = new Map(), notesOf = (name) => notes.filter((note) => note.lane === name);
   let top = rulerHeight;
-  const masters = new Set([...letters(plan.masters), ...faults.map(laneOf).filter(isMaster)]);
+  const masters = new Set([...masterLanes(), ...faults.map(laneOf).filter(isMaster)]);
   for (const name of [...masters, ...numbers(plan.clients), 'resource']) {
     let y = top + 2;
     if (name === '1') y += 5 + Math.max(stack(notesOf(heading), y + 2, noteRow), noteRow);
@@ -178,25 +199,37 @@ function drawFrame() {
 
 // drawMasters draws the keys, the arrival of each request, and the lost packets.
 function drawMasters() {
-  const several = optionOf('scheme', plan.scheme).dataset.several === 'true', height = several ? 15 / plan.clients : 10;
-  for (const k of run.keys) {
-    const lane = lanes.get(k.master), offset = several ? (k.client - .5) * height - 7.5 : 0;
-    if (lane) band('p-stored', k.from, k.to, lane.y + offset, height, k.client);
+  // If clients can share the lock, each has its own strip of the lane.
+  const several = optionOf('scheme', plan.scheme).dataset.several === 'true';
+  const height = several ? 15 / plan.clients : 10;
+  for (const k of run.keys.filter((key) => lanes.has(key.lane))) {
+    const offset = several ? (k.client - .5) * height - 7.5 : 0;
+    band('p-stored', k.from, k.to, lanes.get(k.lane).y + offset, height, k.client);
   }
-  for (const p of run.Trace.Packets ?? []) {
-    const near = lanes.get(p.Client)?.y, far = lanes.get(p.Master || 'resource')?.y, sent = ms(p.Sent);
-    if (!near || !far || axis.x(sent) > axis.width - padding) continue;
-    if (!p.Takes) shape('text', 'p-lost', {x: axis.x(sent), y: far + 5, style: colorOf(p.Client)}, '×');
-    else if (p.Master && !p.Reply) shape('circle', 'p-request', {cx: axis.x(sent + ms(p.Takes)), cy: far, r: 2.5, style: colorOf(p.Client)});
+  for (const p of packetsWithLanes()) {
+    const x = axis.x(ms(p.Sent));
+    if (x > axis.width - padding) continue;
+    const {y} = lanes.get(peerLane(p));
+    const style = colorOf(p.Client);
+    if (!p.Takes) {
+      shape('text', 'p-lost', {x, y: y + 5, style}, '×');
+    } else if (p.Master && !p.Reply) {
+      shape('circle', 'p-request', {cx: axis.x(ms(p.Sent + p.Takes)), cy: y, r: 2.5, style});
+    }
   }
 }
 
+function packetsWithLanes() {
+  return (run.Trace.Packets ?? []).filter((p) => lanes.has(p.Client) && lanes.has(peerLane(p)));
+}
+
 function drawLatePackets() {
-  for (const p of (run.Trace.Packets ?? []).filter(isLate)) {
-    const client = lanes.get(p.Client), far = p.Master ? lanes.get(p.Master)?.y : lanes.get('resource').top;
-    if (!client || !far) continue;
-    const near = client.y + (p.Master ? -12 : 12); // the edge of the client's bar
-    arrow(ms(p.Sent), p.Reply ? far : near, ms(p.Sent + p.Takes), p.Reply ? near : far, p.Client);
+  for (const p of packetsWithLanes().filter(isLate)) {
+    const peer = lanes.get(peerLane(p));
+    const far = p.Master ? peer.y : peer.top;
+    const near = lanes.get(p.Client).y + (p.Master ? -12 : 12); // the edge of the client's bar
+    const [from, to] = p.Reply ? [far, near] : [near, far];
+    arrow(ms(p.Sent), from, ms(p.Sent + p.Takes), to, p.Client);
   }
 }
 
@@ -261,7 +294,7 @@ function stateOf(name, index, now) {
     return seen ? `${seen.slot ? `slot ${seen.slot}:` : 'value'} ${seen.value ?? 0}` : '';
   }
   if (isMaster(name)) {
-    const owners = run.keys.filter((k) => k.master === name && k.from <= now && now < k.to).map((k) => k.client);
+    const owners = run.keys.filter((k) => k.lane === name && k.from <= now && now < k.to).map((k) => k.client);
     return owners.length ? `held by ${owners}` : 'no key';
   }
   const stay = stays.find((s) => s.actor === name && s.first <= index && index < s.last);
