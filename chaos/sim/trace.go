@@ -38,6 +38,7 @@ type Key struct {
 	From, To       time.Duration
 	Expires        time.Duration   // later than To if the key was deleted or lost
 	Fault          chaos.FaultKind // the fault that removed the key or made it expire early, if any
+	DeletedBy      string          // the client whose request removed the key, if any
 	Server         int             // 0 for the original master, and n for its successor in the nth split
 	value          string
 }
@@ -116,13 +117,13 @@ func (t *Trace) promote(old, successor *master) {
 	t.servers[successor] = len(t.Splits)
 }
 
-// readKeys records the changes to m's keys after a request from sender, or after a fault. New values
-// are attributed to sender, and keys that are gone or expire sooner are attributed to the fault.
+// readKeys records the changes to m's keys after a request from sender, or after a fault. It attributes
+// each change to that sender or fault.
 func (t *Trace) readKeys(m *master, sender string, fault chaos.FaultKind) {
 	now, before := m.kernel.now, map[string]*Key{}
 	// End every open period now. The second loop reopens those whose key still exists.
 	for _, k := range t.last[m] {
-		if k.To >= now {
+		if k.To > now {
 			k.To, before[k.value] = now, k
 		}
 	}
@@ -151,7 +152,7 @@ func (t *Trace) readKeys(m *master, sender string, fault chaos.FaultKind) {
 		t.last[m] = append(t.last[m], k)
 	}
 	for _, gone := range before {
-		gone.Fault = fault
+		gone.Fault, gone.DeletedBy = fault, sender
 	}
 }
 

@@ -24,13 +24,30 @@ function allNotes() {
 // leaseNote marks where a holder loses the lock. If none does, it shows the reader of a plan how far
 // to stretch a fault.
 function leaseNote() {
-  const overrun = stays.find((s) => s.lease < s.to), hints = !plan.scenario && !run.Events.some((e) => e.clash) && !lateGrant();
-  const stay = overrun ?? (hints ? stays[0] : null);
+  const overrun = stays.find((s) => s.at < s.lease && s.lease < s.to);
+  const needsHint = !plan.scenario && !run.Events.some((e) => e.clash) && !lateGrant();
+  const stay = overrun ?? (needsHint ? stays[0] : null);
   if (!stay || stay.lease <= stay.at || axis.x(stay.lease) >= axis.width) return null;
-  const texts = hitByMasterFault(stay)
-    ? [`client ${stay.actor} ${overrun ? 'loses' : 'would lose'} its ${majority()}`, `${majority()} lost`]
-    : [`client ${stay.actor}'s lease ${overrun ? 'expires' : 'would expire'}`, 'lease expires'];
-  return {lane: heading, at: stay.lease, side: 'before', texts, lineTo: stay.actor, ...inColorOf(stay.actor)};
+  return lineNote(stay.actor, stay.lease, leaseTexts(stay));
+}
+
+// lineNote returns a note with a dashed line that leads down to a client.
+function lineNote(client, at, texts) {
+  return {lane: heading, at, side: 'before', texts, lineTo: client, ...inColorOf(client)};
+}
+
+// leaseTexts says why a holder loses the lock, or would have lost it.
+function leaseTexts(stay) {
+  const client = `client ${stay.actor}`;
+  if (!endsEarly(stay)) {
+    const expires = stay.happened ? 'expires' : 'would expire';
+    return [`${client}'s lease ${expires}`, `lease ${expires}`];
+  }
+  if (!stay.happened) return [`${client} would lose its ${majority()}`];
+  const {deletedBy} = stay.lastKey;
+  if (deletedBy === stay.actor) return [`${client} releases the lock`, 'lock released'];
+  if (deletedBy) return [`client ${deletedBy} deletes ${client}'s key`, 'key deleted'];
+  return [`${client} loses its ${majority()}`, `${majority()} lost`];
 }
 
 // lateGrant returns the first grant that a client read after its lease had expired. A lock without
@@ -88,7 +105,8 @@ function keyNotes() {
 
 function keyTexts(key) {
   const its = `client ${key.client}'s key`;
-  if (key.fault === 'clock') return [`${its} expires early`];
+  // A master that loses an extension keeps the key, but with its earlier expiry.
+  if (key.fault === 'clock' || key.to === key.expires) return [`${its} expires early`];
   const failsOver = (e) => e.actor === key.master && e.at === key.to && e.fault_name === 'forget';
   const losesToken = run.Events.some(failsOver) && stays.some((stay) => stay.token);
   return losesToken ? [`${its} and token are lost`, 'key and token are lost'] : [`${its} is lost`];

@@ -35,7 +35,7 @@ function prepare(r) {
   r.keys = (r.Trace.Keys ?? []).map((k) => ({
     master: k.Master, lane: serverLane(k.Master, k.Server), client: k.Client,
     from: ms(k.From), to: ms(k.To), expires: ms(k.Expires),
-    fault: k.Fault,
+    fault: k.Fault, deletedBy: k.DeletedBy,
   }));
   return r;
 }
@@ -117,18 +117,29 @@ function spans(kind, ...ends) {
   });
 }
 
-// leaseEnd returns the time at which a holder lost its quorum, or would have lost it had it not
-// released the lock.
-function leaseEnd(stay) {
-  const keys = run.keys.filter((k) => k.client === stay.actor && k.from <= stay.to && k.to > stay.at)
-    .map((k) => ({...k, to: k.to > stay.to ? k.expires : k.to}));
-  const lost = (t) => new Set(keys.filter((k) => k.from <= t && t < k.to).map((k) => k.master)).size < quorumOf(plan);
-  return Math.min(...[stay.at, ...keys.map((k) => k.to)].filter(lost));
+// leaseOf returns the time at which a holder lost its quorum, or would have lost it had it not
+// released the lock after its work. It also returns whether that happened, and which key decided it.
+function leaseOf(stay) {
+  const keys = run.keys.filter((k) => k.client === stay.actor && k.from <= stay.to && k.to > stay.at);
+  const releasedAfterWork = (k) => k.deletedBy === k.client && k.to > stay.to;
+  const plannedEnd = (k) => releasedAfterWork(k) ? k.expires : k.to;
+  const lease = quorumEnd(keys, stay.at, plannedEnd);
+  const happened = lease === quorumEnd(keys, stay.at, (k) => k.to);
+  return {lease, happened, lastKey: keys.find((k) => plannedEnd(k) === lease)};
 }
 
-// hitByMasterFault reports whether a holder loses its majority because a fault ended one of its keys,
-// rather than because its lease expired.
-const hitByMasterFault = (stay) => run.keys.some((k) => k.client === stay.actor && k.fault && k.to === stay.lease);
+// quorumEnd returns the first time from start on at which too few masters have one of the keys.
+function quorumEnd(keys, start, endOfKey) {
+  const lacksQuorum = (t) => {
+    const stored = keys.filter((k) => k.from <= t && t < endOfKey(k));
+    return new Set(stored.map((k) => k.master)).size < quorumOf(plan);
+  };
+  return Math.min(...[start, ...keys.map(endOfKey)].filter(lacksQuorum));
+}
+
+// endsEarly reports whether a holder loses its quorum to a fault or a deletion, rather than because
+// its lease expires.
+const endsEarly = ({lease, lastKey}) => !!lastKey?.fault || lease < lastKey?.expires;
 
 // delayOf returns the packet that carried e, if e is a write that the network delayed.
 const delayOf = (e) => (e.op ?? e.kind) === 'wrote' &&
@@ -156,7 +167,7 @@ const widthOf = (text) => ruler.measureText(text).width + 2 * padding;
 function draw() {
   ruler.font = `600 11.5px ${getComputedStyle($('picture')).fontFamily}`;
   if (!drag) axis = newAxis(); // the axis must not shift under the pointer
-  stays = spans('acquired', 'left').map((stay) => ({...stay, lease: leaseEnd(stay)}));
+  stays = spans('acquired', 'left').map((stay) => ({...stay, ...leaseOf(stay)}));
   const faults = placeFaults(), notes = placeNotes(allNotes());
   lanes = newLanes(faults, notes);
   drawFrame();
@@ -294,16 +305,17 @@ function stateOf(name, index, now) {
     return seen ? `${seen.slot ? `slot ${seen.slot}:` : 'value'} ${seen.value ?? 0}` : '';
   }
   if (isMaster(name)) {
-    const owners = run.keys.filter((k) => k.lane === name && k.from <= now && now < k.to).map((k) => k.client);
-    return owners.length ? `held by ${owners}` : 'no key';
+    const stored = run.keys.filter((k) => k.lane === name && k.from <= now && now < k.to);
+    return stored.length ? `held by ${stored.map((k) => k.client)}` : 'no key';
   }
   const stay = stays.find((s) => s.actor === name && s.first <= index && index < s.last);
-  if (stay) {
-    const expired = past.slice(stay.first).some((e) => e.actor === name && e.kind === 'expired');
-    const ranOut = expired || now >= stay.lease;
-    if (ranOut && !expired && hitByMasterFault(stay)) return `no ${majority()}`;
-    const left = ms(stay.until_ns) - now; // time left on the initial lease, ignoring extensions
-    return ranOut ? 'no lease' : left > 0 ? `${(left / 1000).toFixed(left < 1000 ? 2 : 1)} s left` : 'holds';
+  if (!stay) {
+    const latest = past.findLast((e) => e.actor === name && e.kind !== 'began');
+    return {asked: 'waits', died: 'dead'}[latest?.kind] ?? '';
   }
-  return {asked: 'waits', died: 'dead'}[past.findLast((e) => e.actor === name && e.kind !== 'began')?.kind] ?? '';
+  const expired = past.slice(stay.first).some((e) => e.actor === name && e.kind === 'expired');
+  if (expired) return 'no lease';
+  if (now >= stay.lease) return endsEarly(stay) ? `no ${majority()}` : 'no lease';
+  const left = ms(stay.until_ns) - now; // time left on the initial lease, ignoring extensions
+  return left > 0 ? `${(left / 1000).toFixed(left < 1000 ? 2 : 1)} s left` : 'holds';
 }
