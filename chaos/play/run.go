@@ -37,6 +37,8 @@ type Event struct {
 
 	// End is the index of the event at which the fault that began here is over, or 0 if there is none.
 	End int `json:"end,omitempty"`
+	// Extension is set if a client reenters its critical section by extending an earlier grant.
+	Extension bool `json:"extension,omitempty"`
 
 	Sentence string `json:"sentence"` // narration shown during playback
 }
@@ -55,6 +57,7 @@ func (r *Run) describe(scheme chaos.Scheme, h chaos.History, v check.Verdict, re
 		e = r.Plan.Guard.Judged(e)
 		e.Text = e.Describe()
 		event := Event{Event: e, Clash: clash, Damage: e.Lost || e.Stale}
+		event.Extension = infer.IsExtension(h[i], h[:i])
 		if e.Kind == chaos.Began {
 			if n := infer.FaultEnd(e, h[i+1:]); n >= 0 {
 				event.End = i + 1 + n

@@ -15,6 +15,8 @@ import (
 func (r *Run) narrate(e Event, inside check.Holders) string {
 	subject := subjectOf(e.Actor)
 	switch {
+	case e.Extension:
+		return subject + " continues its work, because its extension succeeded."
 	case e.Kind == chaos.Acquired:
 		return subject + " " + r.narrateGrant(e)
 	case e.TooLate:

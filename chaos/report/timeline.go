@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/internal/infer"
 	"github.com/quorumlock/quorumlock/chaos/play"
 )
 
@@ -101,7 +102,7 @@ func newTimeline(h chaos.History, guard chaos.Guard) timeline {
 		if i+1 < len(events) {
 			row.Spacing = spacing(events[i+1].At - e.At)
 		}
-		b.addDots(&row, e)
+		b.addDots(&row, e, events[:i])
 		b.Rows = append(b.Rows, row)
 	}
 	for _, s := range faultSpans(events) {
@@ -208,14 +209,14 @@ func (b *timelineBuilder) addColumns(h chaos.History) {
 
 // addDots marks e in the column of its client or master, and also in the masters or resource column
 // if they were involved.
-func (b *timelineBuilder) addDots(row *timelineRow, e chaos.Event) {
+func (b *timelineBuilder) addDots(row *timelineRow, e chaos.Event, earlier chaos.History) {
 	labels := b.observe(e)
 	from, ok := b.index[e.Actor]
 	if !ok {
 		return
 	}
 	row.Cells[from].Dot = row.Kind
-	peer, text := b.message(e)
+	peer, text := b.message(e, earlier)
 	if peer == resource {
 		row.Cells[b.index[resource]].Labels = labels
 	} else {
@@ -238,12 +239,14 @@ func (b *timelineBuilder) addDots(row *timelineRow, e chaos.Event) {
 
 // message returns the column with which the actor of e communicated, and the text for that column's
 // marker. The column is "" if the event involves only its actor.
-func (b *timelineBuilder) message(e chaos.Event) (peer, text string) {
+func (b *timelineBuilder) message(e chaos.Event, earlier chaos.History) (peer, text string) {
 	token := textIf(e.Token != 0, ", token "+b.token(e.Token))
 	checked := textIf(b.guard.UsesTokens(), token)
 	switch {
 	case e.Kind == chaos.Asked:
 		return allMasters, "lock?"
+	case infer.IsExtension(e, earlier):
+		return allMasters, "extension" + token
 	case e.Kind == chaos.Acquired:
 		return allMasters, "grant" + token
 	case e.TooLate:

@@ -87,3 +87,22 @@ func replaces(e, fault chaos.Event) bool {
 // isPromotion reports whether a replica takes over in e. A plan's fault of the same name has an
 // amount, and only discards the master's latest writes.
 func isPromotion(e chaos.Event) bool { return e.FaultName == "forget" && e.Amount == 0 }
+
+// IsExtension reports whether e lets a client back into its critical section by extending its
+// earlier grant. A history records that as a second grant for the same request.
+func IsExtension(e chaos.Event, earlier chaos.History) bool {
+	if e.Kind != chaos.Acquired {
+		return false
+	}
+	granted := false
+	for _, previous := range slices.Backward(earlier) {
+		if previous.Actor != e.Actor {
+			continue
+		}
+		if previous.Kind == chaos.Asked {
+			return granted
+		}
+		granted = granted || previous.Kind == chaos.Acquired && previous.Token == e.Token
+	}
+	return false
+}

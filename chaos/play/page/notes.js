@@ -50,12 +50,20 @@ function leaseTexts(stay) {
   return [`${client} loses its ${majority()}`, `${majority()} lost`];
 }
 
-// lateGrant returns the first grant that a client read after its lease had expired. A lock without
-// the elapsed-time check accepts such a grant.
+// lateGrant returns the first grant or extension that a client read after its lease had expired,
+// and says what the client did. A lock without the elapsed-time check accepts such a grant.
 function lateGrant() {
-  const accepted = stays.find((s) => s.lease <= s.at && keysExpiredWhileWaiting(s.actor, s.at).length);
+  const beginsExpired = (s) => s.lease <= s.at && keysExpiredWhileWaiting(s.actor, s.at).length;
+  const accepted = stays.find(beginsExpired);
+  if (accepted) {
+    const text = accepted.extension
+      ? 'extends a lock that it has lost'
+      : 'accepts the grant, although it has expired';
+    return {client: accepted.actor, at: accepted.at, text, color: bad};
+  }
   const [refused] = run.Trace.LateGrants ?? [];
-  return accepted ? {client: accepted.actor, at: accepted.at} : refused && {client: refused.Client, at: ms(refused.At), refused: true};
+  const text = 'checks the elapsed time, and refuses the late grant';
+  return refused && {client: refused.Client, at: ms(refused.At), text, color: good};
 }
 
 function keysExpiredWhileWaiting(client, at) {
@@ -66,13 +74,13 @@ function keysExpiredWhileWaiting(client, at) {
 function lateGrantNotes() {
   const grant = lateGrant();
   if (!grant) return [];
-  const {client, at} = grant, expiries = keysExpiredWhileWaiting(client, at).map((k) => k.to);
+  const {client, at, text, color} = grant;
+  const reaction = {lane: client, at, texts: [text], ...color};
+  const expiries = keysExpiredWhileWaiting(client, at).map((k) => k.to);
+  if (!expiries.length) return [reaction];
   const expire = expiries.length > 1 ? 'keys expire' : 'key expires';
-  const text = grant.refused ? 'checks the elapsed time, and refuses the late grant' : 'accepts the grant, although it has expired';
-  return [
-    expiries.length && {lane: heading, at: Math.max(...expiries), side: 'before', texts: [`client ${client}'s ${expire}`, expire], lineTo: client, ...inColorOf(client)},
-    {lane: client, at, texts: [text], ...grant.refused ? good : bad},
-  ];
+  const texts = [`client ${client}'s ${expire}`, expire];
+  return [lineNote(client, Math.max(...expiries), texts), reaction];
 }
 
 function denialNote() {
@@ -124,7 +132,10 @@ function lateWriteNote() {
 // repeatedToken returns the first two grants that should have had different tokens, but did not.
 function repeatedToken() {
   for (const [i, second] of stays.entries()) {
-    const first = stays.slice(0, i).find((s) => s.token && s.token === second.token && s.slot === second.slot && !(s.reader && second.reader));
+    if (!second.token || second.extension) continue; // an extension keeps its token
+    const hasSameToken = (s) => s.token === second.token && s.slot === second.slot;
+    const mayShareIt = (s) => s.reader && second.reader;
+    const first = stays.slice(0, i).find((s) => hasSameToken(s) && !mayShareIt(s));
     if (first) return {first, second};
   }
 }
