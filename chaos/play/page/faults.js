@@ -1,17 +1,46 @@
 // Draws the faults on the timeline and lets the reader edit them by pointer, keyboard or form.
 
-// The label and color for each fault that a plan or a script can inject. "#" stands for the client.
+// The name and color of each fault that a plan or a script can inject. If the fault has an amount,
+// labels follow that say what it means, longest first. "#" stands for the client, and "%" for the
+// amount.
 const kinds = {
-  'pause': ['pause', 'pause'], 'hang': ['pause', 'pause'], 'crash': ['crash', 'kill'], 'restart': ['restarts with its data', 'kill'],
-  'clock': ['clock', 'clock'], 'client-clock': ['clock', 'clock'], 'slow': ['slow clock', 'clock'],
-  'late-write': ['late write', 'packet'], 'late-request': ['late request from #', 'packet'], 'late-reply': ['late reply to #', 'packet'],
-  'drop': ['drops packets for #', 'partition'], 'cut': ['partitioned from #', 'partition'],
-  'lose-request': ['loses a request from #', 'partition'], 'lose-reply': ['loses a reply to #', 'partition'],
-  'amnesia': ['restarts empty', 'memory'], 'power-loss': ['power loss', 'memory'], 'forget': ['fails over', 'memory'], 'evict': ['evicts keys', 'memory'],
-  'kill': ['is down, then restarts empty', 'kill'], 'isolate': ['partitioned from its replicas', 'partition'],
-  'cut-replica': ['replica lags', 'partition'], 'resync': ['replicas copy its empty data', 'memory'], 'drop-key': ['loses the key', 'memory'],
-  'suspend': ['its machine is suspended', 'pause'], 'fail-writes': ['rejects writes', 'partition'], 'counter': ['its token counter is ahead', 'clock'],
+  'pause': ['pause', 'pause', 'pause %'],
+  'hang': ['pause', 'pause', 'pause %'],
+  'suspend': ['its machine is suspended', 'pause'],
+  'crash': ['crash', 'kill'],
+  'vanish': ['vanishes', 'kill'],
+  'restart': ['restarts with its data', 'kill'],
+  'kill': ['is down, then restarts empty', 'kill', 'is down for %, then restarts empty', 'down for %, loses data'],
+  'reboot': ['reboots', 'kill', 'is down for %, but keeps its data', 'down for %'],
+  'clock': ['clock', 'clock', 'clock %'],
+  'client-clock': ['clock', 'clock', 'clock %'],
+  'slow': ['slow clock', 'clock', 'slow clock, loses % per lease', 'clock loses % per lease'],
+  'counter': ['its token counter is ahead', 'clock'],
+  'late-write': ['late write', 'packet', 'write delayed by %', 'write % late', 'late write'],
+  'late-request': ['late request from #', 'packet', "#'s request is % late", 'late request'],
+  'late-reply': ['late reply to #', 'packet', 'reply to # is % late', 'late reply'],
+  'stall': ['its network stalls', 'packet', 'network stalls for %'],
+  'drop': ['drops packets for #', 'partition', "drops #'s packets for %", 'drops packets'],
+  'cut': ['partitioned from #', 'partition'],
+  'lose-request': ['loses a request from #', 'partition'],
+  'lose-reply': ['loses a reply to #', 'partition'],
+  'isolate': ['partitioned from its replicas', 'partition', 'partitioned from its replicas for %', 'isolated for %'],
+  'cut-replica': ['replica lags', 'partition'],
+  'fail-writes': ['rejects writes', 'partition'],
+  'amnesia': ['restarts empty', 'memory'],
+  'power-loss': ['power loss', 'memory', 'power loss, loses the last % of writes', 'loses % of writes'],
+  'forget': ['fails over', 'memory', 'fails over, loses the last % of writes', 'loses % of writes'],
+  'evict': ['evicts keys', 'memory'],
+  'resync': ['replicas copy its empty data', 'memory'],
+  'drop-key': ['loses the key', 'memory'],
+  'far': ['far from the masters', 'other', '% from the masters'],
+  'absent': ['needs no lock', 'other', 'needs no lock for %'],
+  'stay': ['keeps the lock', 'other', 'will keep the lock for %'],
 };
+
+// A plan's fault is drawn as long as its amount, except for these.
+const instantaneous = ['power-loss', 'forget'];
+const permanent = ['cut', 'slow', 'far'];
 
 // The faults that the reader can add, with the sim fault to inject in a client or master lane.
 const palette = [
@@ -30,7 +59,16 @@ const laneOf = (f) => laneAt(f.master || f.client, f.at);
 const kindOf = (f) => kinds[f.kind] ?? [f.kind, 'other'];
 const isStep = (f) => f.kind === 'clock' || f.kind === 'client-clock';
 const nameOf = (f) => kindOf(f)[0].replace('#', 'client ' + f.client);
-const labelOf = (f) => nameOf(f) + (f.length ? ` ${isStep(f) && f.length > 0 ? '+' : ''}${duration(f.length)}` : '');
+
+// labelsOf returns the labels of a plan's fault, longest first.
+function labelsOf(f) {
+  if (f.missed) return [`${nameOf(f)} (did not happen)`, 'did not happen'];
+  if (!f.length) return [nameOf(f)];
+  const sign = isStep(f) && f.length > 0 ? '+' : '';
+  const fill = (label) => label.replace('#', `client ${f.client}`).replace('%', sign + duration(f.length));
+  const [name, , ...labels] = kindOf(f);
+  return (labels.length ? labels : [`${name} (%)`]).map(fill);
+}
 
 // isPromotion reports whether a replica takes over in e. A plan's own failover has an amount.
 const isPromotion = (e) => e.fault_name === 'forget' && !e.amount_ns;
@@ -46,8 +84,9 @@ function promotionDuring(f) {
 function plannedBand(f) {
   const promotion = promotionDuring(f);
   if (promotion) return {at: f.at, to: promotion.at, labels: [f.kind === 'hang' ? 'hangs' : 'is down']};
-  const labels = [labelOf(f) + (f.missed ? ' (did not happen)' : '')];
-  if (isCut(f)) return {at: f.at, to: f.missed ? f.at : Infinity, labels};
+  const labels = labelsOf(f);
+  if (instantaneous.includes(f.kind)) return {at: f.at, to: f.at, labels};
+  if (permanent.includes(f.kind)) return {at: f.at, to: f.missed ? f.at : Infinity, labels};
   return {at: f.at, to: f.at + Math.abs(f.length), labels, hasGrip: !!f.length};
 }
 
