@@ -79,12 +79,14 @@ func (l *labeler) token(t redlock.Token) string { return l.tokens.Shorten(fmt.Sp
 
 // overlap describes a grant that was made while another client held the lock.
 func (l *labeler) overlap(grant chaos.Event) string {
-	text := "two holders"
+	repeated := slices.ContainsFunc(l.holders, func(other chaos.Event) bool {
+		bothRead := grant.Reader && other.Reader // readers are meant to share a token
+		return sharesToken(grant, other) && !bothRead
+	})
 	if len(l.holders) > 2 {
-		text = fmt.Sprintf("%d holders", len(l.holders))
+		return fmt.Sprintf("%d holders", len(l.holders)) + textIf(repeated, ", a repeated token")
 	}
-	repeated := slices.ContainsFunc(l.holders, func(other chaos.Event) bool { return sharesToken(grant, other) })
-	return text + textIf(repeated, ", same token")
+	return "two holders" + textIf(repeated, ", same token")
 }
 
 // sharesToken reports whether a and b come from different clients with the same token.
