@@ -272,28 +272,81 @@ function drawClients() {
   }
 }
 
-// drawResource draws reads above the resource's line and writes below it, shifting labels so that
-// they do not overlap.
+// drawResource draws reads above the resource's line and writes below it. An operation is only a
+// dot if there is no room for its label.
 function drawResource() {
-  const middle = lanes.get('resource').y, narrow = axis.width < 480;
-  for (const [op, y] of [['wrote', middle + 16], ['read', middle - 16]]) {
-    let free = 0;
-    const labels = run.Events.filter((e) => (e.op ?? e.kind) === op && lanes.has(e.actor)).map((e) => {
-      const what = op === 'read' ? 'read' : 'write', plain = `${what} ${e.value ?? 0}`, harm = e.lost ? 'lost update' : 'stale';
-      const text = e.op ? (narrow ? 'refused' : `${what} refused`) : !e.damage ? plain : narrow ? harm : `${plain}: ${harm}`;
-      const width = widthOf(text), x = Math.max(axis.x(e.at) - width / 2, free);
-      free = x + width + 3;
-      return {e, text, width, x};
-    });
-    free = axis.width;
-    for (const {e, text, width, x: wanted} of labels.reverse()) {
-      const x = free = Math.min(wanted, free - width - 3), at = axis.x(e.at), style = colorOf(e.actor);
-      const from = delayOf(e) ? lanes.get('resource').top : lanes.get(e.actor).y; // a late write has its arrow
-      shape('path', 'p-wire', {d: `M${at} ${from}V${y - 18}L${clamp(at, x + 8, x + width - 8)} ${y - 10}`, style, 'data-at': e.at});
-      const label = shape('g', `p-op ${e.damage ? 'p-damage' : e.op ? 'p-refused' : ''}`, {style, 'data-at': e.at});
-      add(label, 'rect', {x, y: y - 10, width, height: 20, rx: 10});
-      add(label, 'text', {x: x + width / 2, y: y + 4}, text);
-    }
+  const lane = lanes.get('resource');
+  for (const [op, y] of [['wrote', lane.y + 16], ['read', lane.y - 16]]) {
+    const events = run.Events.filter((e) => (e.op ?? e.kind) === op && lanes.has(e.actor));
+    const wanted = events.map(operationLabel);
+    const labels = spreadOut(wanted) ?? thinOut(wanted);
+    for (const e of events) drawOperation(e, y, labels.find((label) => label.e === e));
+  }
+}
+
+// operationLabel returns the label of a read or a write, as close to its event as the frame allows.
+function operationLabel(e) {
+  const narrow = axis.width < 480;
+  const what = (e.op ?? e.kind) === 'read' ? 'read' : 'write';
+  const harm = e.lost ? 'lost update' : 'stale';
+  let text = `${what} ${e.value ?? 0}`;
+  if (e.kind === 'refused') text = narrow ? 'refused' : `${what} refused`;
+  if (e.damage) text = narrow ? harm : `${text}: ${harm}`;
+  const width = widthOf(text);
+  return {e, text, width, x: clamp(axis.x(e.at) - width / 2, 0, axis.width - width - labelGap)};
+}
+
+const labelGap = 3;
+const maxLabelDistance = 80; // any farther from its event, a label's wire is hard to follow
+
+// spreadOut shifts labels so that they do not overlap. It returns null if that would push one out
+// of the picture or far from its event.
+function spreadOut(wanted) {
+  const labels = wanted.map((label) => ({...label}));
+  let free = 0;
+  for (const label of labels) {
+    label.x = Math.max(label.x, free);
+    free = label.x + label.width + labelGap;
+  }
+  free = axis.width;
+  for (const label of labels.reverse()) {
+    label.x = Math.min(label.x, free - label.width - labelGap);
+    free = label.x;
+  }
+  const distance = ({e, x, width}) => Math.max(x - axis.x(e.at), axis.x(e.at) - x - width);
+  const fits = (label) => label.x >= 0 && distance(label) <= maxLabelDistance;
+  return labels.every(fits) ? labels : null;
+}
+
+// thinOut returns the labels that fit without shifting, and prefers those that decide the run.
+function thinOut(wanted) {
+  const rank = ({e}) => [e.lost, e.damage, e.kind === 'refused', true].findIndex(Boolean);
+  const endsBefore = (a, b) => a.x + a.width + labelGap <= b.x;
+  const kept = [];
+  for (const label of [...wanted].sort((a, b) => rank(a) - rank(b))) {
+    const hasRoom = kept.every((other) => endsBefore(other, label) || endsBefore(label, other));
+    if (hasRoom) kept.push(label);
+  }
+  return kept;
+}
+
+// drawOperation draws a wire from a client down to the label of its read or write, or to a dot.
+function drawOperation(e, y, label) {
+  const x = axis.x(e.at);
+  const attributes = {style: colorOf(e.actor), 'data-at': e.at};
+  // A late write's arrow already leads to the resource's lane.
+  const top = delayOf(e) ? lanes.get('resource').top : lanes.get(e.actor).y;
+  const bend = label ? `L${clamp(x, label.x + 8, label.x + label.width - 8)} ${y - 10}` : '';
+  shape('path', 'p-wire', {d: `M${x} ${top}V${y - 18}${bend}`, ...attributes});
+
+  const group = shape('g', 'p-op', attributes);
+  group.classList.toggle('p-damage', e.damage);
+  group.classList.toggle('p-refused', e.kind === 'refused');
+  if (label) {
+    add(group, 'rect', {x: label.x, y: y - 10, width: label.width, height: 20, rx: 10});
+    add(group, 'text', {x: label.x + label.width / 2, y: y + 4}, label.text);
+  } else {
+    add(group, 'rect', {x: x - 2.5, y: y - 18, width: 5, height: 5, rx: 2.5});
   }
 }
 
