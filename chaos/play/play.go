@@ -132,11 +132,11 @@ func openScenario(name, lock, guardName string) (*Run, error) {
 		return v.Outcome
 	})
 	switch {
-	case err != nil:
-		r.Verdict = fmt.Sprintf("The script did not finish: %v.", err)
 	case scheme.Masters < scenario.MinServers && len(faultKinds(h)) == 0:
 		r.Outcome = chaos.Inconclusive
 		r.Verdict = fmt.Sprintf("No fault happened, because the script needs at least %d masters.", scenario.MinServers)
+	case err != nil:
+		r.Verdict = fmt.Sprintf("The script did not finish: %v.", err)
 	default:
 		r.Why = r.explain(scheme.Name)
 		r.Missing = missingInScript(scenario, scheme, h)

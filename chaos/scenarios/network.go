@@ -70,6 +70,10 @@ var ghostLock = chaos.Scenario{
 		"redlock":       chaos.Everywhere(chaos.Holds),
 	},
 	Play: func(s *chaos.Script) {
+		s.Require(len(s.Minority()) > 0, "the lock has no master to spare")
+		if !s.Running() {
+			return
+		}
 		one := s.Client(1)
 		hanging := s.Minority()[0]
 		s.Hang(hanging)

@@ -49,6 +49,9 @@ func durable(rule chaos.Scenario) chaos.Scenario {
 
 // silence partitions the holder from just one master, because each one may cost a timeout.
 func silence(_ *chaos.Script, holder *chaos.Client, masters []string) (end func()) {
+	if len(masters) == 0 {
+		return func() {}
+	}
 	holder.Partition(masters[0])
 	return func() { holder.Heal(masters[0]) }
 }
