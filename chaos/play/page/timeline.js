@@ -188,7 +188,8 @@ function drawFrame() {
   shape('rect', 'p-ground', {y: clients, width: axis.width, height: resource.top - clients});
   let free = 0, previous;
   for (const t of axis.ticks) {
-    if (axis.x(t) < free || axis.x(t) > axis.width - 46 || duration(t) === previous) continue;
+    const hasRoom = free <= axis.x(t) && axis.x(t) + widthOf(duration(t)) - padding <= axis.width;
+    if (!hasRoom || duration(t) === previous) continue;
     free = axis.x(t) + 56;
     previous = duration(t);
     line('p-grid', t, 6, t, height);
