@@ -4,6 +4,8 @@ package report
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"testing"
 
 	"github.com/chromedp/chromedp"
@@ -12,7 +14,6 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/internal/overview"
 	"github.com/quorumlock/quorumlock/chaos/play"
-	"github.com/quorumlock/quorumlock/chaos/scenarios"
 )
 
 // The playground's picture must explain a run without the sentences around it.
@@ -77,6 +78,30 @@ var decidedRuns = []struct {
 		want: []string{"is down", "does not get the lock"},
 	},
 	{
+		name: "a Sentinel failover", address: "#play=sentinel-failover,redlock-one,no-guard",
+		want: []string{"is down", "fails over", "key and token are lost"}, not: []string{"expires"},
+	},
+	{
+		name: "an isolated master", address: "#play=sentinel-cut-off,redlock-one,no-guard",
+		want: []string{"a replica of A becomes master"}, not: []string{"is lost", "are lost"},
+	},
+	{
+		name: "an early release", address: "#play=commit-after-release,redlock,no-guard",
+		want: []string{"client 1 releases the lock"}, not: []string{"expire"},
+	},
+	{
+		name: "a late release", address: "#play=split-release,blind-del,no-guard",
+		want: []string{"client 1 deletes client 2's key"},
+	},
+	{
+		name: "a late extension", address: "#play=late-extend,blind-del,no-guard",
+		want: []string{"extends a lock that it has lost"}, not: []string{"grant"},
+	},
+	{
+		name: "the reader's crash", address: ownFaults("no-guard", "1@50ms:crash"),
+		want: []string{"client 1's lease expires"}, not: []string{"would"},
+	},
+	{
 		name: "the reader's late write", address: ownFaults("writes", "1@write:late-write,600ms"),
 		want: []string{"sends write 1", "token 1 is smaller than 2"},
 	},
@@ -135,28 +160,35 @@ func TestPageDrawsAPartitionForAsLongAsItLasts(t *testing.T) {
 	}
 }
 
-func TestPageCoversNoLabelWithAnother(t *testing.T) {
-	var addresses []string
+func TestPageDrawsEveryRunLegiblyAndAsItHappened(t *testing.T) {
+	addresses := picturedRuns(t)
 	for _, row := range overview.Rows() {
 		for _, column := range overview.Columns() {
 			addresses = append(addresses, fmt.Sprintf("#play=%s,%s,%s", row.Scenario, column.Scheme, column.Guard))
 		}
 	}
-	for _, scenario := range scenarios.All() {
-		addresses = append(addresses, fmt.Sprintf("#play=%s,redlock,writes", scenario.Name))
-	}
 	for _, run := range decidedRuns {
 		addresses = append(addresses, run.address)
 	}
-	p := openPlayground(t, desktopWidth, SavePlayground)
-	p.preferMotion("reduce")
+	runs := map[string]*play.Run{}
+	for _, address := range addresses {
+		run, err := play.Open(address)
+		require.NoError(t, err)
+		runs[address] = run
+	}
+	p := openPlayground(t, desktopWidth, saveMeasurablePlayground)
 
 	for _, width := range []int64{desktopWidth, smallPhoneWidth} {
 		p.do(t, chromedp.EmulateViewport(width, tallWindowHeight))
-		for _, address := range addresses {
-			p.open(address)
+		for _, address := range slices.Sorted(maps.Keys(runs)) {
+			drawn := p.draw(address)
 
-			assert.Empty(t, p.coveredLabels(), "%s at %d px", address, width)
+			t.Run(fmt.Sprintf("%s at %d px", address, width), func(t *testing.T) {
+				assert.Empty(t, drawn.Covered, "labels that cover each other")
+				assert.Empty(t, drawn.Outside, "labels outside the picture")
+				assert.Empty(t, drawn.Distant, "labels far from their events")
+				drawn.assertAgreesWith(t, runs[address])
+			})
 		}
 	}
 }
@@ -171,18 +203,4 @@ func (p player) open(address string) {
 	p.goTo("")
 	p.goTo(address)
 	p.awaitText("story", want.Story)
-}
-
-// coveredLabels lists the pairs of labels whose letters overlap. A box is taller than its letters,
-// so two boxes may share 2 px.
-func (p player) coveredLabels() []string {
-	return evaluate[[]string](p.T, p.tab, fmt.Sprintf(`(() => {
-		const labels = [...document.querySelectorAll(%q)].map((e) => {
-			const letters = document.createRange();
-			letters.selectNodeContents(e);
-			return {text: e.textContent, box: letters.getBoundingClientRect()};
-		});
-		const overlap = (a, b) => a.left < b.right && b.left < a.right && a.top + 2 < b.bottom && b.top + 2 < a.bottom;
-		return labels.flatMap((a, i) => labels.slice(0, i).filter((b) => overlap(a.box, b.box)).map((b) => a.text + ' | ' + b.text));
-	})()`, pictureLabels))
 }
