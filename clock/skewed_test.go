@@ -317,6 +317,10 @@ func TestStopFreesTheTimerOfTheBaseClock(t *testing.T) {
 
 	stop()
 	assert.Zero(t, c.pending.Load(), "timers after stop")
+
+	created := c.created.Load()
+	s.Step(time.Minute)
+	assert.Equal(t, created, c.created.Load(), "a step must not restart a stopped wait")
 }
 
 func TestCanceledSleepLeavesNoTimerOnTheBaseClock(t *testing.T) {

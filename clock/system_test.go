@@ -304,3 +304,17 @@ func durationsBetween(least, most time.Duration) *rapid.Generator[time.Duration]
 	nanoseconds := rapid.Int64Range(int64(least), int64(most))
 	return rapid.Map(nanoseconds, func(ns int64) time.Duration { return time.Duration(ns) })
 }
+
+func TestWaitsShareOneCheck(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newFakeMachine()
+		for range 10 {
+			defer m.AfterFunc(time.Hour, func() {})()
+		}
+		m.reads.Store(0)
+
+		m.advance(checkInterval)
+
+		assert.Equal(t, int64(1), m.reads.Load(), "clock readings")
+	})
+}

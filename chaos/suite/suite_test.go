@@ -10,8 +10,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/live"
 	"github.com/quorumlock/quorumlock/chaos/live/agent"
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 )
 
@@ -35,4 +37,24 @@ func schemeNamed(t *testing.T, name string) chaos.Scheme {
 	scheme, err := schemes.ByName(name)
 	require.NoError(t, err)
 	return scheme
+}
+
+// The runs for the overview table come before the search, and the main scenarios after it.
+func TestRecordHasEachCompletedRunOnceWheneverTheSuiteStops(t *testing.T) {
+	run := live.Run{Scheme: schemeNamed(t, "redlock")}
+	completed, searched := report.Cell{World: report.Live}, report.Cell{World: report.Sim}
+	s := Suite{runs: []live.Run{run}}
+	s.sel.completed = map[runKey]runResult{keyOf(run): {cell: completed}}
+	cellsAtStop := map[string][]report.Cell{
+		"before the search":   nil,
+		"during the search":   {searched},
+		"after the scenarios": {searched, completed},
+	}
+	for name, cells := range cellsAtStop {
+		record := Record{Results: report.Results{Cells: cells}}
+
+		s.addCompleted(&record)
+
+		require.Len(t, record.In(report.Live).Cells, 1, name)
+	}
 }

@@ -86,6 +86,28 @@ func TestGuardAcceptsOnlyTheTokenThatItsRowHas(t *testing.T) {
 	}
 }
 
+func TestGuardChecksEverySlotOfALock(t *testing.T) {
+	const secondRow = "{a}:slot:1"
+	ctx := fence.WithLock(t.Context(), "a", firstSlot, tokenA)
+	ctx = fence.WithLock(ctx, "a", 1, tokenB)
+	tests := []struct {
+		rows []values
+		want fence.StaleError
+	}{
+		{rows: []values{{"a", tokenA + 1}, {secondRow, tokenB}}, want: fence.StaleError{Token: tokenA, Seen: tokenA + 1}},
+		{rows: []values{{"a", tokenA}, {secondRow, tokenB + 1}}, want: fence.StaleError{Token: tokenB, Seen: tokenB + 1}},
+	}
+	for _, tt := range tests {
+		for _, names := range [][]string{nil, {"a"}} {
+			guard := func(tx *sql.Tx) error { return fence.PostgresTable("t").Guard(ctx, tx, names...) }
+			upsert := postgresStepsAB()[0]
+			upsert.args, upsert.rows = values{"a", tokenA, secondRow, tokenB}, tt.rows
+
+			requireStale(t, runScript(t, guard, upsert), tt.want)
+		}
+	}
+}
+
 func TestGuardBlamesTheTableForAnUnexpectedRow(t *testing.T) {
 	unexpected := map[string][]values{
 		"no row":             {},
