@@ -172,7 +172,12 @@ func (c *Client) checkLease() (remaining time.Duration, err error) {
 		if remaining > 24*time.Hour {
 			text = "it never expires"
 		}
-		c.record(Event{Kind: Checked, Text: text})
+		e := Event{Kind: Checked, Text: text}
+		// Any other lock can report a later expiry only because the client's clock is wrong.
+		if c.script.renews && remaining > 0 {
+			e.Until = c.script.Now() + remaining
+		}
+		c.record(e)
 	}
 	return remaining, err
 }

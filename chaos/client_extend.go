@@ -59,7 +59,7 @@ func (c *Client) Extend() {
 			return fmt.Errorf("%w: %w", ErrNoExtend, err)
 		case grant.Granted:
 			c.until = grant.Until
-			c.record(Event{Kind: Said, Text: "extends its lease in time"})
+			c.record(Event{Kind: Said, Until: c.until, Text: "extends its lease in time"})
 			return nil
 		case !c.InLease():
 			return fmt.Errorf("client %s's lease expired too early", c.name)
@@ -101,7 +101,7 @@ func (c *Client) TryExtend() {
 			return err
 		case grant.Granted:
 			c.until = grant.Until
-			c.record(Event{Kind: Said, Text: fmt.Sprintf("extends its lease until %.3f s", c.until.Seconds())})
+			c.record(Event{Kind: Said, Until: c.until, Text: fmt.Sprintf("extends its lease until %.3f s", c.until.Seconds())})
 		default:
 			c.inside = false
 			c.record(Event{At: grant.Began, Kind: Left, Text: "it cannot extend its lease: " + grant.Why})
@@ -148,7 +148,7 @@ func (c *Client) Prolongs() (longer bool) {
 			text = "reports a successful extension, but its remaining time has not grown"
 			c.contradiction = &keepsEndAfterSuccess
 		}
-		c.record(Event{Kind: Said, Text: text})
+		c.record(Event{Kind: Said, Until: c.until, Text: text})
 		return err
 	})
 	return longer

@@ -84,6 +84,7 @@ type Event struct {
 	// Wrote: whether the resource had already seen a larger token.
 	Stale bool `json:"stale,omitempty"`
 	// Acquired: when the client expects the lease to expire, on the observer's clock; 0 if never.
+	// Checked, Said: the same, if the lease may have been extended.
 	Until time.Duration `json:"until_ns,omitempty"`
 	// Began, Ended, Died: the kind of fault.
 	Fault FaultKind `json:"fault,omitempty"`

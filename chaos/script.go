@@ -22,6 +22,7 @@ type Script struct {
 	masters         []string // masters used by the scheme
 	quorum          int
 	program         bool // the lock is an external program
+	renews          bool // see Scheme.Renews
 	rule            bool // see Scenario.Rule
 	backend         Backend
 	recorder        *Recorder
@@ -50,6 +51,7 @@ func NewScript(backend Backend, recorder *Recorder, scenario Scenario, scheme Sc
 		Guard:    guard,
 		Scheme:   scheme.Base(),
 		program:  scheme.Program != "",
+		renews:   scheme.Renews,
 		rule:     scenario.Rule,
 		quorum:   scheme.Quorum(),
 		workload: scenario.Load(),

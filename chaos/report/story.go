@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/infer"
@@ -145,10 +146,11 @@ func withLeaseEnds(h chaos.History) chaos.History {
 		if !enters(e) || e.Until <= e.At {
 			continue
 		}
+		until := extendedExpiry(e, h[i+1:])
 		for _, later := range h[i+1:] {
-			if later.At > e.Until {
+			if later.At > until {
 				events = append(events, chaos.Event{
-					At:    e.Until,
+					At:    until,
 					Actor: e.Actor,
 					Kind:  leaseOver,
 					Text:  "its lease expires",
@@ -166,6 +168,22 @@ func withLeaseEnds(h chaos.History) chaos.History {
 	})
 	slices.SortStableFunc(events, func(a, b chaos.Event) int { return cmp.Compare(a.At, b.At) })
 	return events
+}
+
+// extendedExpiry returns when a grant's lease expires after all extensions that were recorded. A
+// background extension is recorded only by the holder's next check, which may come much later.
+func extendedExpiry(grant chaos.Event, later chaos.History) time.Duration {
+	until := grant.Until
+	for _, e := range later {
+		switch {
+		case e.Actor != grant.Actor:
+		case enters(e) || leaves(e):
+			return until
+		case e.Kind == chaos.Checked || e.At <= until:
+			until = max(until, e.Until)
+		}
+	}
+	return until
 }
 
 func enters(e chaos.Event) bool { return e.Kind == chaos.Acquired }

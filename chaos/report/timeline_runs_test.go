@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -85,9 +86,22 @@ func TestTimelineAgreesWithTheEventsOfEveryRun(t *testing.T) {
 		if says("same token") || says("repeated token") {
 			assert.Positive(t, verdict.TokenFaults, "%s: %q", address, labels)
 		}
+		for _, e := range withLeaseEnds(history) {
+			if e.Kind == leaseOver {
+				assert.False(t, outlastsExpiry(r, e), "%s: client %s's lease does not expire at %v", address, e.Actor, e.At)
+			}
+		}
 		drawsExtension := slices.ContainsFunc(picture.Rows, func(row timelineRow) bool {
 			return slices.ContainsFunc(row.Cells, func(c timelineCell) bool { return strings.HasPrefix(c.Text, "extension") })
 		})
 		assert.Equal(t, strings.Contains(r.Story, "EXTENDS"), drawsExtension, "%s: a late extension", address)
 	}
+}
+
+// outlastsExpiry reports whether an extension keeps a client's key for long after a supposed expiry.
+func outlastsExpiry(r *play.Run, expiry chaos.Event) bool {
+	return strings.Contains(r.Plan.Scheme, "watchdog") && slices.ContainsFunc(r.Trace.Keys, func(k *sim.Key) bool {
+		const halfLease = 200 * time.Millisecond // the reply to one extension may have been in flight
+		return k.Client == expiry.Actor && k.From < expiry.At && k.Expires > expiry.At+halfLease
+	})
 }

@@ -133,6 +133,7 @@ var watchdogCut = chaos.Scenario{
 		two.Write()
 		one.LeaveOnTime(s.TTL) // what matters is when the loss was noticed
 		one.Write()
+		two.Check() // records that its watchdog has extended its lease
 		two.Leave()
 		one.Heal(s.Masters()...)
 		one.Leave()
