@@ -45,11 +45,8 @@ func (c *changeReport) measure(ctx context.Context, all []listedMaster, counterK
 		}
 		// A measured offset is accurate only to within the round trip.
 		offsets = append(offsets, m.health.ClockOffset-m.health.RoundTrip, m.health.ClockOffset+m.health.RoundTrip)
-		switch err := cmp.Or(largest.read(ctx, m.client, counterKeys), largest.search(ctx, m.client)); {
-		case transport.CauseOf(err) == transport.CauseNoRights:
-			unsearched = append(unsearched, m.health.Node+" (requires +scan)")
-		case err != nil:
-			unsearched = append(unsearched, m.health.Node+" ("+transport.Redact(err.Error())+")")
+		if err := cmp.Or(largest.read(ctx, m.client, counterKeys), largest.search(ctx, m.client)); err != nil {
+			unsearched = append(unsearched, m.health.Node+" "+whyUnsearched(err, "+scan"))
 		}
 	}
 	if len(offsets) > 0 {
@@ -85,6 +82,14 @@ func (c *changeReport) measure(ctx context.Context, all []listedMaster, counterK
 			"is ahead of the clocks, and that no lock outlasts --ttl and --min-hold", strings.Join(unsearched, ", "))
 	}
 	return t
+}
+
+// whyUnsearched explains a failed search in parentheses, given the ACL permissions that it requires.
+func whyUnsearched(err error, permissions string) string {
+	if transport.CauseOf(err) == transport.CauseNoRights {
+		return "(requires " + permissions + ")"
+	}
+	return "(" + transport.Redact(err.Error()) + ")"
 }
 
 // extremes tracks the counter, lease and minimum hold that require the longest wait among those

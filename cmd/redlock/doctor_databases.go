@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"regexp"
@@ -24,7 +25,7 @@ const (
 	maxTwinPages = 10             // SCAN pages per database
 )
 
-const unsearchedDatabases = "doctor could not search the other databases for the same locks (requires +select and +scan)"
+const unsearchedDatabases = "doctor could not search the other databases for the same locks"
 
 // A twin is a lock whose name is also in use in another database on the same master.
 type twin struct {
@@ -49,8 +50,8 @@ func (d *doctorFlags) databaseNotes(ctx context.Context, c connections, health r
 	if twin != nil {
 		notes = append(notes, twin.String())
 	}
-	if unsearched {
-		notes = append(notes, unsearchedDatabases)
+	if unsearched != nil {
+		notes = append(notes, unsearchedDatabases+" "+whyUnsearched(unsearched, "+select and +scan"))
 	}
 	return notes
 }
@@ -59,8 +60,8 @@ var databaseInUse = regexp.MustCompile(`(?m)^db(\d+):keys=`)
 
 // findTwin returns the most recently used twin, or nil if none was used within maxTwinIdle. It
 // examines the given counters or, if there are none, the counters common to both databases.
-// unsearched reports whether a non-empty database could not be read.
-func findTwin(ctx context.Context, c connections, health redlock.Health, counters []string) (found *twin, unsearched bool) {
+// unsearched is the reason if a non-empty database could not be read.
+func findTwin(ctx context.Context, c connections, health redlock.Health, counters []string) (found *twin, unsearched error) {
 	for i, master := range c {
 		if !health.Masters[i].Reachable {
 			continue
@@ -74,7 +75,7 @@ func findTwin(ctx context.Context, c connections, health redlock.Health, counter
 				continue
 			}
 			uses, err := usesIn(ctx, ours, db, counters)
-			unsearched = unsearched || err != nil
+			unsearched = cmp.Or(unsearched, err)
 			for _, u := range uses {
 				t := &twin{
 					lock:   u.Lock,
