@@ -29,6 +29,7 @@ type Client struct {
 	// The client's faults that can explain an error; see evidence.go.
 	partitioned map[string]bool // masters that the client cannot reach
 	losesReply  bool            // between LoseReply and ExpectLostReply
+	isolated    bool            // on the old master's side of Script.Isolate
 	isDistant   bool            // the script has added latency
 
 	// contradiction is non-nil if the result of the last extension disagreed with the remaining
@@ -50,8 +51,8 @@ func (c *Client) Acquire() {
 	})
 }
 
-// TryAcquire makes a single attempt to acquire the lock. The lock may refuse it; see
-// [Client.TryAcquireFor] for errors.
+// TryAcquire makes a single attempt to acquire the lock. The lock may refuse it. See
+// [Client.TryAcquireFor] for errors, and for when a lock program gets further attempts.
 func (c *Client) TryAcquire() { c.TryAcquireFor(0) }
 
 // TryAcquireFor is like [Client.TryAcquire] but keeps trying until the timeout elapses. With a
@@ -78,8 +79,7 @@ func (c *Client) TryAcquireFor(timeout time.Duration) {
 	}
 	request := func() (*Grant, error) { return c.requestAnswer(timeout) }
 	c.acquireWith(request, timeout, func(grant *Grant) error {
-		// A program that keeps its expiry in a value looks free even while it is held.
-		if hidesLease := s.program && !s.sawLease; hidesLease && s.holderAt(grant.At, c) != nil {
+		if s.program && c.mayFaceHiddenLease() {
 			return nil
 		}
 		return c.requireAnswer(grant)
@@ -91,7 +91,7 @@ func (c *Client) TryAcquireFor(timeout time.Duration) {
 //
 // If the last attempt ends in an error that the script's faults do not explain, the step fails
 // instead, so that the run can be repeated with longer timeouts. A lock program still gives up,
-// because it chooses its own timeouts.
+// because the harness cannot lengthen its timeouts.
 func (c *Client) AcquireOrGiveUp() (granted bool) {
 	c.acquire(MaxWait*c.script.TTL, func(grant *Grant) error {
 		if !c.script.program && !c.faultsExplainOutage() {

@@ -111,3 +111,42 @@ func TestExtendBlamesOnlyAFailureThatNoTimeoutExplains(t *testing.T) {
 		})
 	}
 }
+
+// erringProgram is a backend with one master, which shows no lease. Its client reports only errors.
+type erringProgram struct {
+	checkBackend
+	master keyedMaster
+}
+
+func (b *erringProgram) Client(int) (BackendClient, error)    { return b, nil }
+func (b *erringProgram) Master(string) (BackendMaster, error) { return b.master, nil }
+
+func (b *erringProgram) Acquire(time.Duration, Point) (*Grant, error) {
+	return &Grant{Quorum: true}, nil
+}
+
+type keyedMaster struct {
+	BackendMaster
+	hasKey bool
+}
+
+func (m keyedMaster) KeyTTL() (time.Duration, error) { return 0, nil }
+func (m keyedMaster) HasAnyKey() bool                { return m.hasKey }
+
+func TestTryAcquireAcceptsAProgramsErrorIfAKeyMayHideItsLease(t *testing.T) {
+	tests := map[string]struct{ hasKey, sawLease, wantAccepted bool }{
+		"a key that never expires":                {hasKey: true, wantAccepted: true},
+		"an empty master":                         {},
+		"the counter of a lock whose keys expire": {hasKey: true, sawLease: true},
+	}
+	for name, tt := range tests {
+		backend := &erringProgram{master: keyedMaster{hasKey: tt.hasKey}}
+		lock := Scheme{Program: "lock", Masters: 1}
+		script := NewScript(backend, NewRecorder(backend.Now, nil), Scenario{TTL: time.Second}, lock, NoGuard)
+		script.sawLease = tt.sawLease
+
+		script.Client(1).TryAcquire()
+
+		assert.Equal(t, tt.wantAccepted, script.Err() == nil, name)
+	}
+}

@@ -67,6 +67,7 @@ func NewScript(backend Backend, recorder *Recorder, scenario Scenario, scheme Sc
 	group := scenario.Sentinel
 	needsReplica := group != nil && (group.Wait > 0 || group.MaxLag > 0)
 	s.refusesAfterFault = scheme.MinUptime != nil || needsReplica
+	s.hadFault["A"] = needsReplica && group.Lag > 0 // the replicas lag from the start
 	for i := range scheme.Masters {
 		s.masters = append(s.masters, string(rune('A'+i)))
 	}

@@ -30,7 +30,7 @@ func (s *Script) Isolate(with ...*Client) {
 		clients = append(clients, c.backend)
 	}
 	for _, c := range s.clients {
-		if !slices.Contains(with, c) {
+		if c.isolated = slices.Contains(with, c); !c.isolated {
 			c.partitioned["A"] = true
 		}
 	}
@@ -41,11 +41,11 @@ func (s *Script) Isolate(with ...*Client) {
 // AwaitFailover waits until the Sentinels have replaced the master.
 func (s *Script) AwaitFailover() {
 	s.onGroup(began(FaultDataLoss, "forget"), "is replaced by a replica", BackendGroup.AwaitFailover)
-	// A is now another server, which has none of the old master's faults.
-	s.down["A"] = false
+	// A is now another server, so the old master's faults affect only the clients on its side.
 	for _, c := range s.clients {
-		c.partitioned["A"] = false
+		c.partitioned["A"] = c.isolated && (c.partitioned["A"] || s.down["A"])
 	}
+	s.down["A"] = false
 }
 
 // AwaitRefusal waits until min-replicas-to-write makes the isolated master refuse writes.

@@ -50,6 +50,12 @@ func (m *master) lockKeys() (keys []string, err error) {
 	return m.Keys(b.ctx)
 }
 
+// HasAnyKey reports whether the master may store one of a lock program's keys.
+func (m *master) HasAnyKey() bool {
+	keys, err := m.lockKeys()
+	return err != nil || len(keys) > 0
+}
+
 // isHeld reports whether a client holds the lock on this master. For a lock program it ignores keys
 // without a TTL, which may be counters.
 func (m *master) isHeld() (bool, error) {

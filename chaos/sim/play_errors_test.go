@@ -53,6 +53,7 @@ func TestPlayPassesNoBrokenLockBecauseItsAttemptsFail(t *testing.T) {
 		{name: "a program never reconnects", program: "lock", failure: failure{err: errReset, attempts: 1e9}},
 		{name: "a program calls an error a refusal", program: "lock", failure: failure{err: redlock.ErrHeld, attempts: 1}},
 		{name: "a program misses its grant", program: "lock", failure: failure{err: errReset, attempts: 1, executed: true}},
+		{name: "a program calls a missed grant a refusal", program: "lock", failure: failure{err: redlock.ErrHeld, attempts: 1, executed: true}},
 	}
 	forEachExpectedRun(t, func(t *testing.T, r *Runner, scenario chaos.Scenario, lock chaos.Scheme, guard chaos.Guard) {
 		// A retry changes the tokens that a guard sees. In ghost-lock, the attempt is meant to fail.
@@ -126,6 +127,12 @@ func TestTryAcquireAcceptsAnErrorOnlyIfTheFaultsExplainIt(t *testing.T) {
 		{name: "a lost reply", lock: "single", explained: true, faults: func(s script) { s.Client(1).LoseReply("A") }},
 		{name: "latency", lock: "single", explained: true, faults: func(s script) { s.Client(1).SetDistance(time.Second, "A") }},
 		{name: "an isolated master", lock: "single", sentinel: &chaos.Sentinel{}, explained: true, faults: func(s script) { s.Isolate() }},
+		{name: "lagging replicas", lock: "single", sentinel: &chaos.Sentinel{Lag: time.Second, Wait: time.Millisecond}, explained: true, faults: func(script) {}},
+		{name: "a failover on the other side", lock: "single", sentinel: &chaos.Sentinel{}, explained: true, faults: func(s script) {
+			s.Isolate(s.Client(1))
+			s.Kill("A")
+			s.AwaitFailover()
+		}},
 		{name: "a finished failover", lock: "single", sentinel: &chaos.Sentinel{}, faults: func(s script) {
 			s.Isolate()
 			s.Kill("A")
