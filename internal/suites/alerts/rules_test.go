@@ -97,7 +97,7 @@ func TestAlertsNameEachFailingMaster(t *testing.T) {
 				requests("a", 0, "extend", "refused"):  "60+60x20",
 				requests("a", 0, "release", "refused"): "1+1x20",
 			},
-			alerts: []string{first}, at: 12, quietFrom: 26,
+			alerts: []string{first}, at: 14, quietFrom: 26,
 		},
 		"a leader only extends": {
 			series: map[string]string{requests("a", 0, "extend", "failed"): "18+18x20"},
@@ -133,9 +133,9 @@ func TestAlertsIgnoreHarmlessFailures(t *testing.T) {
 			requests("a", 0, "acquire", "granted"): "0+60x60",
 			requests("a", 0, "extend", "failed"):   "1x2 2x2 3x2 4x2 5x2 6x2 7x40",
 		},
-		"the only two acquisitions of a leader time out": {
+		"the only four acquisitions of a leader time out": {
 			requests("a", 0, "extend", "granted"): "0+18x60",
-			requests("a", 0, "acquire", "failed"): "0x9 1x3 2x46",
+			requests("a", 0, "acquire", "failed"): "0x9 1x3 2x3 3x3 4x38",
 		},
 		"canceled calls": {
 			`redlock_attempt_failures_total{error_type="_OTHER"}`: "0+60x60",
