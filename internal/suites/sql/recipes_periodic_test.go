@@ -59,7 +59,7 @@ func TestRunPeriodicCommitsEachJobOnceOnEveryDatabase(t *testing.T) {
 		"PostgreSQL": {start: postgresTestbed},
 		"SQLite":     {start: sqliteTestbed, edits: []string{readClock, page.Code("SELECT unixepoch")}},
 		"MariaDB": {start: mariaTestbed, edits: []string{
-			"VARCHAR", page.Code("VARBINARY"), readClock, page.Code("SELECT UNIX"), insertID, page.Code("INSERT IGNORE"),
+			"VARCHAR(255)", page.Code("VARBINARY"), readClock, page.Code("SELECT UNIX"), insertID, page.Code("INSERT IGNORE"),
 		}},
 	}
 	for name, test := range tests {
