@@ -1,0 +1,71 @@
+package report
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/quorumlock/quorumlock/chaos"
+)
+
+func TestCellNamesItsMostSeriousFinding(t *testing.T) {
+	const stock = string(chaos.Stock)
+	tests := []struct {
+		cell             Cell
+		symptom, summary string
+	}{
+		{
+			cell:    Cell{Verdict: chaos.Inconclusive, Expected: chaos.Holds, Why: "a stall", Overlaps: 1},
+			symptom: "the run did not reach the state under test", summary: "inconclusive EXPECTED holds",
+		},
+		{
+			cell:    Cell{Verdict: chaos.Inconclusive, Expected: chaos.Inconclusive, Why: "an error", Runs: 5},
+			symptom: "the run did not reach the state under test", summary: "inconclusive",
+		},
+		{
+			cell:    Cell{Verdict: chaos.Holds, Workload: stock, Overlaps: 1},
+			symptom: "nothing broke", summary: "holds (no item sold twice)",
+		},
+		{
+			cell:    Cell{Verdict: chaos.Breaks, Mistake: &chaos.Mistake{What: "a bug"}, Overlaps: 1},
+			symptom: "a bug", summary: "breaks (1 overlap)",
+		},
+		{
+			cell:    Cell{Verdict: chaos.Breaks, Workload: stock, Repeated: 2},
+			symptom: "items were sold twice", summary: "breaks (items sold twice)",
+		},
+		{
+			cell:    Cell{Verdict: chaos.Breaks, Workload: stock, Overlaps: 1},
+			symptom: "two clients held the lock at once", summary: "breaks (1 overlap)",
+		},
+		{
+			cell:    Cell{Verdict: chaos.Breaks, Overlaps: 1, Corruptions: 1, Repeated: 1},
+			symptom: "two clients held the lock at once, and an update was lost", summary: "breaks (1 overlap, 1 corrupted)",
+		},
+		{
+			cell:    Cell{Verdict: chaos.Breaks, Scheme: "redlock-slots", Overlaps: 1},
+			symptom: "conflicting clients held the lock at once", summary: "breaks (1 overlap)",
+		},
+		{
+			cell:    Cell{Verdict: chaos.Breaks, Scheme: "redlock-slots", Corruptions: 1},
+			symptom: "an update was lost", summary: "breaks (1 corrupted)",
+		},
+		{
+			cell:    Cell{Verdict: chaos.Breaks},
+			symptom: "it broke", summary: "breaks",
+		},
+	}
+	for _, tt := range tests {
+		assert.Equal(t, tt.symptom, tt.cell.Symptom(), "%+v", tt.cell)
+		assert.Equal(t, tt.summary, tt.cell.summary(), "%+v", tt.cell)
+	}
+}
+
+func TestLimitsNameMiniredisAndInconclusiveRuns(t *testing.T) {
+	r := overviewRun()
+	r.Meta.Nodes = embeddedKind
+	r.Cells[0].Verdict = chaos.Inconclusive
+
+	assertContainsAll(t, strings.Join(r.limits(), " "), "No real redis-server", "Inconclusive: 1 combination")
+}
