@@ -406,3 +406,23 @@ func TestRefusedReportsABodyThatItCannotRead(t *testing.T) {
 		assert.ErrorIs(t, fence.Refused(resp), failure)
 	}
 }
+
+func TestWrappedHandlerCanStreamItsResponse(t *testing.T) {
+	flush := func(w http.ResponseWriter, _ *http.Request) { w.(http.Flusher).Flush() }
+	eachHandler(t, flush, func(t *testing.T, h http.Handler) {
+		w := httptest.NewRecorder()
+
+		h.ServeHTTP(w, newRequest("33"))
+
+		assert.True(t, w.Flushed)
+	})
+}
+
+func TestHandlersForbidCachingEvenThroughTheUnwrappedWriter(t *testing.T) {
+	bypass := func(w http.ResponseWriter, _ *http.Request) {
+		w.(interface{ Unwrap() http.ResponseWriter }).Unwrap().WriteHeader(http.StatusOK)
+	}
+	eachHandler(t, bypass, func(t *testing.T, h http.Handler) {
+		assert.Equal(t, "no-store", serve(h, newRequest("33")).Header.Get("Cache-Control"))
+	})
+}

@@ -85,6 +85,15 @@ func TestValueCopiesAStringOrASlice(t *testing.T) {
 		assert.Equal(t, []string{"new"}, mustRead(t, tags))
 	})
 
+	t.Run("slice of slices", func(t *testing.T) {
+		line := []byte("paid")
+		lines := fence.NewValue([][]byte{line})
+
+		clear(line)
+
+		assert.Equal(t, "paid", string(mustRead(t, lines)[0]))
+	})
+
 	t.Run("slice of bytes", func(t *testing.T) {
 		contents := fence.NewValue[[]byte](nil)
 		assert.Nil(t, mustRead(t, contents), "a nil slice must stay nil")

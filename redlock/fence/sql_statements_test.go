@@ -433,3 +433,23 @@ func stockColumnFits(fits bool) step {
 func lockStock(token redlock.Token) step {
 	return step{statement: sqlStock.ReadStatement(), args: values{"k", token}, rows: []values{{"7"}}}
 }
+
+func TestRowGuardsNameTheRowInADriverError(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+
+	err := runScript(t, func(tx *sql.Tx) error { return sqlStock.Set(ctx, tx, "mug", ourToken, 1) })
+
+	assert.ErrorContains(t, err, sqlStock.Table+" mug")
+}
+
+func TestGuardsRefuseAMissingContextOrMissingColumns(t *testing.T) {
+	var noContext context.Context
+	noColumns := fence.SQL{Table: "stock", Key: "id", Mark: "token"}
+
+	guardErr := runScript(t, func(tx *sql.Tx) error { return lockTokens.Guard(noContext, tx) })
+	setErr := runScript(t, func(tx *sql.Tx) error { return noColumns.Set(t.Context(), tx, "k", ourToken) })
+
+	assert.ErrorIs(t, guardErr, redlock.ErrInvalid)
+	assert.ErrorIs(t, setErr, redlock.ErrInvalid)
+}
