@@ -349,3 +349,18 @@ func (c *timerlessClock) Now() clock.Reading {
 func (c *timerlessClock) AfterFunc(_ time.Duration, f func()) func() bool {
 	return c.Virtual.AfterFunc(24*time.Hour, f)
 }
+
+// The wall clock steps back before lock a is extended, so lock b expires first only on the boot-time
+// clock.
+func TestLocksFollowALaterLockThatExpiresFirstOnTheBootClock(t *testing.T) {
+	m := newMemoryMasters(1)
+	ls := mustAcquireAll(t, t.Context(), m.client(t), "a", "b")
+	m.clock.Advance(time.Second)
+	m.clock.StepWall(-3 * time.Second)
+
+	require.NoError(t, ls.Lock("a").Extend(t.Context()))
+	assert.Equal(t, defaultLease-time.Second, ls.Remaining(), "limited by lock b")
+
+	require.NoError(t, ls.Lock("b").Extend(t.Context()))
+	assert.Equal(t, defaultLease, ls.Remaining(), "after both extensions")
+}

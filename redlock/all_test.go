@@ -443,3 +443,19 @@ func assertSent(t *testing.T, m *memoryMasters, op transport.Op, want ...string)
 	}
 	assert.Equal(t, want, names, "locks in %v requests", op)
 }
+
+func TestAcquireAllSendsNothingForALockAfterItIsCanceled(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	m, client := clientInMemory(t, redlock.WithTrace(&redlock.Trace{
+		Acquiring: func(context.Context, string) func(redlock.Token, error) {
+			cancel()
+			return func(redlock.Token, error) {}
+		},
+	}))
+
+	_, err := client.AcquireAll(ctx, []string{"a", "b"})
+
+	assert.ErrorIs(t, err, context.Canceled)
+	assert.Empty(t, m.requests())
+}

@@ -549,3 +549,53 @@ func clientWithDelay(t *testing.T, n int, opts ...redlock.Option) (*redlock.Clie
 	t.Cleanup(func() { client.Close() })
 	return client, func(d time.Duration) { delay.Store(int64(d)) }
 }
+
+func TestExtendThatFindsTheLockLostWakesTheClientsNextCaller(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, client := clientInMemory(t)
+		l := mustAcquire(t, client, "lock")
+		next := acquireAsync(t.Context(), client.Acquire, "lock")
+		m.advanceInSteps(t, time.Second)
+		m.deleteOnAll("lock")
+
+		requireOnlyError(t, l.Extend(t.Context()), redlock.ErrExpired)
+
+		took, err := m.measure(t, time.Millisecond, func() error { return (<-next).err })
+		require.NoError(t, err)
+		assert.Less(t, took, 100*time.Millisecond)
+	})
+}
+
+func TestExtendContinuesAfterItsCallerHasLeft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const trip = 10 * time.Millisecond
+		m, l := lockInMemory(t)
+		m.clock.Advance(time.Second)
+		m.delayAll(trip)
+		ctx, cancel := context.WithCancel(t.Context())
+		m.before = beforeOp(transport.OpExtend, cancel)
+
+		require.ErrorIs(t, l.Extend(ctx), context.Canceled)
+		synctest.Wait()
+		m.clock.Advance(trip)
+		synctest.Wait()
+
+		assert.Equal(t, defaultLease-trip, l.Remaining())
+		assert.Len(t, m.requests(transport.OpExtend), 1)
+	})
+}
+
+func TestExtendReturnsWhenTheClientIsClosed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, client := clientInMemory(t)
+		l := mustAcquire(t, client, "lock")
+		m.clock.Advance(time.Second)
+		m.delayAll(5 * time.Second)
+		m.clock.AfterFunc(2*time.Second, func() { go client.Close() })
+
+		took, err := m.measure(t, 10*time.Millisecond, func() error { return l.Extend(t.Context()) })
+
+		assert.Error(t, err)
+		assert.Equal(t, 2*time.Second, took)
+	})
+}

@@ -6,8 +6,10 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 // A shared lock's key lists its readers as entries. Several readers of one client can share an
@@ -122,5 +124,60 @@ func TestReleaseOfAnEntryIsRepeatedForItsEarlierReaders(t *testing.T) {
 
 		assert.Equal(t, 1, m.entries(), "entries after the late request")
 		m.advanceUntil(t, "the entry is gone", time.Millisecond, func() bool { return m.entries() == 0 })
+	})
+}
+
+// Neither the rollback of the failed reader nor a retry of that rollback may remove the entry.
+func TestFailedReaderKeepsTheEntryOfAnotherReader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, client := clientInMemory(t, redlock.WithShared())
+		mustAcquire(t, client, "lock")
+		m.setFault(onlyForOp(transport.OpAcquire, failOn(errReplyLost, 0, 1, 2)))
+
+		mustFailToAcquire(t, client, "lock", redlock.ErrNoQuorum)
+		m.advanceInSteps(t, 3*time.Second)
+
+		m.assertKeyCount(t, "lock", 5)
+		assert.Equal(t, 1, client.Entries(), "entries that the next reader can join")
+	})
+}
+
+// The first reader extends its lease once, and never releases it. A second reader has renewed their
+// entry since, so a waiter needs a release that wakes it.
+func TestExpiryOfTheLastReaderReleasesTheEntry(t *testing.T) {
+	const halfTTL = redlock.DefaultTTL / 2
+	m, client := clientInMemory(t, redlock.WithShared())
+	abandoned := mustAcquire(t, client, "lock")
+	m.clock.Advance(halfTTL)
+	require.NoError(t, abandoned.Extend(t.Context()))
+	m.clock.Advance(halfTTL)
+	mustRelease(t, mustAcquire(t, client, "lock"))
+
+	m.clock.Advance(halfTTL)
+
+	releases := m.requests(transport.OpRelease)
+	require.Len(t, releases, 1)
+	assert.True(t, releases[0].Wake, "whether the release wakes a waiter")
+}
+
+// While the wall clock is ahead, the reader's timer gives up its entry. The corrected clock must not
+// make its lock valid again.
+func TestReaderStaysExpiredIfTheWallClockJumpsForwardAndBack(t *testing.T) {
+	jump := func(m *memoryMasters) {
+		m.clock.StepWall(time.Hour)
+		m.clock.StepWall(-time.Hour)
+	}
+	t.Run("after its grant", func(t *testing.T) {
+		m, l := lockInMemory(t, redlock.WithShared())
+
+		jump(m)
+
+		requireOnlyError(t, l.Err(), redlock.ErrExpired)
+	})
+	t.Run("during its attempt", func(t *testing.T) {
+		m, client := clientInMemory(t, redlock.WithShared())
+		m.before = beforeOp(transport.OpAcquire, func() { jump(m) })
+
+		mustFailToAcquire(t, client, "lock", redlock.ErrExpired)
 	})
 }

@@ -470,3 +470,17 @@ func onlyHolder(t *testing.T, client *redlock.Client, name string) redlock.Holde
 	require.Len(t, status.Holders, 1, "slots: %v", status.Slots)
 	return status.Holders[0]
 }
+
+// A release or a revocation may have reached only some masters.
+func TestStatusTakesAHoldersStateFromAnyOfItsMasters(t *testing.T) {
+	for master := range 5 {
+		m, client := clientInMemory(t)
+		for name, suffix := range map[string]string{"finished": transport.KeptSuffix, "revoked": transport.RevokedSuffix} {
+			m.putOnAll(name, goneHolder)
+			m.put(name, goneHolder+suffix, master)
+		}
+
+		assert.True(t, onlyHolder(t, client, "finished").Finished, "finished on master %d", master)
+		assert.True(t, onlyHolder(t, client, "revoked").Revoked, "revoked on master %d", master)
+	}
+}

@@ -500,3 +500,37 @@ func kindOf(err error) error {
 	}
 	return err
 }
+
+func TestTraceReportsEachMasterOnceEvenIfItAnswersAfterTheCall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var answered []int
+		m, client := clientInMemory(t, redlock.WithTrace(&redlock.Trace{
+			MasterAnswered: func(_ redlock.Op, _ string, master int, _ time.Duration, _ error) {
+				answered = append(answered, master)
+			},
+		}))
+		m.delays = []time.Duration{0, 0, 0, 0, time.Millisecond}
+
+		mustAcquire(t, client, "lock")
+		m.advanceInSteps(t, time.Second)
+
+		assert.ElementsMatch(t, []int{0, 1, 2, 3, 4}, answered)
+	})
+}
+
+func TestTraceReportsAReleaseWhoseCallerHasLeft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var results []error
+		m, l := lockInMemory(t, redlock.WithTrace(&redlock.Trace{
+			Released: func(_ string, _ time.Duration, err error) { results = append(results, err) },
+		}))
+		m.delayAll(time.Millisecond)
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+
+		require.ErrorIs(t, l.Release(ctx), context.Canceled)
+		m.advanceUntil(t, "the release is traced", time.Millisecond, func() bool { return len(results) > 0 })
+
+		assert.Equal(t, []error{nil}, results)
+	})
+}
