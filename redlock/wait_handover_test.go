@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -506,4 +507,24 @@ func appendOnlyFileSize(t *testing.T, master *redis.Client) int {
 	size, err := strconv.Atoi(info.Item("Persistence", "aof_current_size"))
 	require.NoError(t, err)
 	return size
+}
+
+// The key vanishes without a release, so the first waiter sleeps on. The second has a short TTL, which
+// makes it poll sooner. Its request to wake the first is lost, as if it were still in flight.
+func TestWaiterGivesAnEarlierOneTimeToTakeAFreeLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, _ := lockInMemory(t)
+		for _, ttl := range []time.Duration{time.Minute, 300 * time.Millisecond} {
+			waiter := m.clientWithSubscriptions(t)
+			defer waiter.Close()
+			acquireAsync(t.Context(), waiter.Acquire, "lock", redlock.WithTTL(ttl))
+			m.advanceInSteps(t, time.Second)
+		}
+		m.setFault(onlyForOp(transport.OpLeave, failOn(errRequestLost, 0, 1, 2, 3, 4)))
+		m.deleteOnAll("lock")
+
+		m.advanceUntil(t, "a handover", time.Millisecond, func() bool { return len(m.requests(transport.OpLeave)) > 0 })
+
+		m.assertKeyCount(t, "lock", 0)
+	})
 }
