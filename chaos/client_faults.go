@@ -51,7 +51,7 @@ func (c *Client) Partition(masters ...string) {
 	if len(masters) > 0 {
 		c.script.hadSilentMaster = true
 		for _, master := range masters {
-			c.partitioned[master] = true
+			c.script.partitioned[link{c, master}] = true
 		}
 		e := began(FaultPartition, "cut")
 		e.Peers = strings.Join(masters, ", ")
@@ -64,7 +64,7 @@ func (c *Client) Partition(masters ...string) {
 // Heal undoes [Client.Partition] for the given masters.
 func (c *Client) Heal(masters ...string) {
 	for _, master := range masters {
-		c.partitioned[master] = false
+		c.script.partitioned[link{c, master}] = false
 	}
 	e := ended(FaultPartition, "cut")
 	e.Peers = strings.Join(masters, ", ")

@@ -33,7 +33,8 @@ type Script struct {
 	extends         bool // the lock is a program that has extended a lease
 	sawLease        bool // the lock is a program, and a master did not look free after a grant
 
-	// The masters' faults that can explain an error; see evidence.go.
+	// The faults that can explain an error; see evidence.go.
+	partitioned       map[link]bool   // see Client.Partition and Isolate
 	down              map[string]bool // masters that are dead or hung
 	failsWrites       map[string]bool // see FailWrites
 	hadFault          map[string]bool // masters that have had any fault
@@ -60,6 +61,7 @@ func NewScript(backend Backend, recorder *Recorder, scenario Scenario, scheme Sc
 		clients:  map[int]*Client{},
 		extends:  scheme.Extends,
 
+		partitioned: map[link]bool{},
 		down:        map[string]bool{},
 		failsWrites: map[string]bool{},
 		hadFault:    map[string]bool{},
@@ -93,7 +95,7 @@ func (s *Script) Client(number int) *Client {
 	if c, ok := s.clients[number]; ok {
 		return c
 	}
-	c := &Client{script: s, name: strconv.Itoa(number), partitioned: map[string]bool{}}
+	c := &Client{script: s, name: strconv.Itoa(number)}
 	s.clients[number] = c
 	s.do(func() (err error) {
 		c.backend, err = s.backend.Client(number)

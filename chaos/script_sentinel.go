@@ -31,7 +31,7 @@ func (s *Script) Isolate(with ...*Client) {
 	}
 	for _, c := range s.clients {
 		if c.isolated = slices.Contains(with, c); !c.isolated {
-			c.partitioned["A"] = true
+			s.partitioned[link{c, "A"}] = true
 		}
 	}
 	what := "is partitioned from its replicas, the Sentinels, and all clients but " + strings.Join(names, ", ")
@@ -43,7 +43,8 @@ func (s *Script) AwaitFailover() {
 	s.onGroup(began(FaultDataLoss, "forget"), "is replaced by a replica", BackendGroup.AwaitFailover)
 	// A is now another server, so the old master's faults affect only the clients on its side.
 	for _, c := range s.clients {
-		c.partitioned["A"] = c.isolated && (c.partitioned["A"] || s.down["A"])
+		toMaster := link{c, "A"}
+		s.partitioned[toMaster] = c.isolated && (s.partitioned[toMaster] || s.down["A"])
 	}
 	s.down["A"] = false
 }
