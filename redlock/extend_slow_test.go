@@ -4,10 +4,13 @@ import (
 	"context"
 	"fmt"
 	"runtime"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/clock"
@@ -90,4 +93,137 @@ func clientOfKind(kind string, o *redis.Options) redis.UniversalClient {
 			return []redis.ClusterSlot{{End: 16383, Nodes: []redis.ClusterNode{{Addr: o.Addr}}}}, nil
 		},
 	})
+}
+
+func TestExtendSucceedsIfSlowMastersReplyWithinTheLease(t *testing.T) {
+	tests := map[string]redlock.Option{
+		"exclusive": redlock.WithExclusive(),
+		"slots":     redlock.WithSlots(3),
+		"shared":    redlock.WithShared(),
+	}
+	// Only the first round trip is within the master timeout.
+	roundTrips := []time.Duration{400 * time.Millisecond, 600 * time.Millisecond, 3 * time.Second}
+	for name, kind := range tests {
+		for _, roundTrip := range roundTrips {
+			t.Run(fmt.Sprint(name, "/", roundTrip), inBubble(func(t *testing.T) {
+				client, delayReplies := clientWithDelay(t, 3, kind)
+				var names []string
+				for i := range 30 {
+					names = append(names, fmt.Sprint(i))
+				}
+				automatic, err := client.Acquire(t.Context(), "automatic", redlock.WithAutoExtend(redlock.NoLimit))
+				require.NoError(t, err)
+				set := mustAcquireAll(t, t.Context(), client, names...)
+
+				// Both the set and the automatically extended lock must survive for more than two TTLs.
+				delayReplies(roundTrip)
+				start := time.Now()
+				for time.Since(start) < redlock.DefaultTTL*5/2 {
+					err := set.Extend(t.Context())
+					require.NoError(t, truncated(err), "after %v", time.Since(start))
+					time.Sleep(time.Second / 2)
+				}
+
+				require.NoError(t, automatic.Err())
+			}))
+		}
+	}
+}
+
+func TestAutoExtendKeepsManyLocksIfMastersAreSlow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client, delayReplies := clientWithDelay(t, 1, redlock.WithShared(), redlock.WithAutoExtend(redlock.NoLimit))
+		var locks []*redlock.Lock
+		for i := range 1000 { // 20 script calls
+			locks = append(locks, mustTryAcquire(t, t.Context(), client, fmt.Sprint(i)))
+		}
+
+		delayReplies(3 * time.Second)
+		time.Sleep(redlock.DefaultTTL * 3 / 2)
+
+		for _, l := range locks {
+			require.NoError(t, l.Err())
+		}
+	})
+}
+
+func TestExtendWaitsForSilentMastersUntilTheLeaseExpires(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client, delayReplies := clientWithDelay(t, 3)
+		l, start := mustTryAcquire(t, t.Context(), client, "lock"), time.Now()
+		delayReplies(clock.Forever)
+		time.Sleep(time.Second)
+
+		// A deadline ends the wait early.
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		err := l.Extend(ctx)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+
+		// Without one, Extend waits for the rest of the lease.
+		require.ErrorIs(t, l.Extend(t.Context()), redlock.ErrExpired)
+		assert.Equal(t, defaultLease, time.Since(start), "the end of the wait")
+	})
+}
+
+// Extend gives up after its timeout, but leaves a slow round behind, which succeeds a round trip later.
+func TestExtendContinuesInTheBackgroundAfterAnExplicitTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const timeout = time.Second
+		const roundTrip = 2 * timeout
+		const wait = roundTrip + time.Second
+		client, delayReplies := clientWithDelay(t, 3, redlock.WithMasterTimeout(timeout))
+		l := mustTryAcquire(t, t.Context(), client, "lock")
+		delayReplies(roundTrip)
+		time.Sleep(time.Second)
+
+		requireOnlyError(t, l.Extend(t.Context()), redlock.ErrNoQuorum)
+		time.Sleep(wait)
+
+		assert.Equal(t, defaultLease-wait, l.Remaining(), "the new lease began with the slow round")
+	})
+}
+
+// The replies to the extension and to its slow round, one master timeout later, are both lost. Then
+// the network recovers. Although the slow round is still waiting, the next retry must succeed.
+func TestLostSlowRoundDelaysNeitherTheRetryNorOtherLocks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const recoversAt = defaultMasterTimeout + 100*time.Millisecond
+		client, delayReplies := clientWithDelay(t, 1)
+		l := mustTryAcquire(t, t.Context(), client, "lock")
+		time.Sleep(time.Second)
+		delayReplies(clock.Forever)
+		start := time.Now()
+		time.AfterFunc(recoversAt, func() {
+			delayReplies(0)
+			_, err := client.TryAcquire(t.Context(), "another lock")
+			assert.NoError(t, err)
+			assert.Equal(t, recoversAt, time.Since(start), "another lock must be granted without delay")
+		})
+
+		require.NoError(t, l.Extend(t.Context()))
+
+		assert.Equal(t, 2*defaultMasterTimeout, time.Since(start), "the time for two rounds")
+	})
+}
+
+// The pause is longer than the master timeout and the read timeout that follows from it. Extend
+// fails and is not called again, so only its slow round can have extended the lease.
+func TestSlowRoundOutlastsTheConnectionTimeouts(t *testing.T) {
+	c := startMasters(t, 1)
+	const timeout = 20 * time.Millisecond
+	var failures atomic.Int32
+	client := c.connect(redlock.WithTrace(&redlock.Trace{ExtendFailed: func(string, error) { failures.Add(1) }}))
+	l := mustAcquire(t, client, "lock", redlock.WithMasterTimeout(timeout))
+	until := l.Until()
+
+	c.pause(0)
+	time.Sleep(time.Millisecond) // a full lease needs no extension
+	requireOnlyError(t, l.Extend(bounded(t)), redlock.ErrNoQuorum)
+	time.Sleep(10 * timeout)
+	c.resume(0)
+
+	eventually(t, "the lease is extended", func() bool { return l.Until().After(until) })
+	assert.Equal(t, int32(1), failures.Load(), "traced failures")
 }
