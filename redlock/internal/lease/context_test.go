@@ -114,6 +114,14 @@ func TestCancelingAContextLeavesTheLeaseValid(t *testing.T) {
 	require.NoError(t, h.Err())
 }
 
+func TestCancelWithSetsTheCause(t *testing.T) {
+	ctx := newHolder(t).attach()
+
+	ctx.CancelWith(lease.ErrReleased)
+
+	assert.ErrorIs(t, cause(ctx), lease.ErrReleased)
+}
+
 // A hookedParent calls onCancel as soon as a context that is derived from it is canceled.
 type hookedParent struct {
 	context.Context

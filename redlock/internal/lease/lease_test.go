@@ -233,14 +233,15 @@ func TestProlongCountsAShorteningOnlyIfOneClockShowsAnEarlierEnd(t *testing.T) {
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			h := newHolder(t)
-			ctx := h.attach()
+			first, second := h.attach(), h.attach()
 			h.clock.Advance(time.Second)
 			h.clock.StepWall(tt.step)
 
 			h.Prolong(h.clock.Now(), ttl)
 
 			h.requireLeft(validity)
-			assert.Equal(t, tt.want, ctx.Shortenings())
+			assert.Equal(t, tt.want, first.Shortenings())
+			assert.Equal(t, tt.want, second.Shortenings())
 		})
 	}
 }
@@ -495,7 +496,12 @@ func TestProlongFailsIfTheLockIsLostDuringTheCall(t *testing.T) {
 
 func TestErrBlamesTheExtensionLimitOnlyIfTheLeaseReachedIt(t *testing.T) {
 	const lifetime = ttl + time.Second
-	for limit, want := range map[time.Duration]string{lifetime: "limit of 11s", 2 * lifetime: "not extended"} {
+	tests := map[time.Duration]string{
+		lifetime:                      "limit of 11s",
+		lifetime + time.Millisecond/2: "limit of 11.0005s", // a TTL is rounded down to milliseconds
+		2 * lifetime:                  "not extended",
+	}
+	for limit, want := range tests {
 		h := newHolder(t)
 		h.Terms.AutoExtendLimit = limit
 		h.clock.Advance(time.Second)
@@ -504,5 +510,13 @@ func TestErrBlamesTheExtensionLimitOnlyIfTheLeaseReachedIt(t *testing.T) {
 		h.clock.Advance(ttl)
 
 		assert.ErrorContains(t, h.Err(), want)
+	}
+}
+
+func TestRevocationMatchesErrLostAndNoOtherReason(t *testing.T) {
+	err := lease.ExtensionDetail("job", lease.ErrRevoked)
+
+	for _, reason := range endReasons {
+		assert.Equal(t, reason == lease.ErrLost, errors.Is(err, reason), "%v", reason)
 	}
 }

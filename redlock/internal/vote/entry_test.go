@@ -1,6 +1,7 @@
 package vote
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -29,6 +30,8 @@ func TestPermitAcceptsOneTokenAndConfirmsNoLargerOne(t *testing.T) {
 
 	var visit func(entry EntryToken, taken []Step)
 	visit = func(entry EntryToken, taken []Step) {
+		accepted := slices.ContainsFunc(taken, func(step Step) bool { return step.Action == Accept })
+		require.Equal(t, accepted, entry.Final(), "after %+v", taken)
 		if len(taken) == maxSteps {
 			return
 		}

@@ -106,6 +106,16 @@ func TestRenewalSkipsOnlyForAnOldTokenAndAClosedMaster(t *testing.T) {
 	}
 }
 
+func TestRenewalSkipsPastTheCounterOfEveryClosedMaster(t *testing.T) {
+	const token, now = 1, 1_000_000_000
+	renewal := NewRenewal(token, now)
+
+	b := countReplies(transport.Request{Op: transport.OpExtend}, renewal, grant(now+5), grant(now+9), grant(now+7))
+
+	assert.Equal(t, []int{0, 1, 2}, renewal.Closed)
+	assert.Equal(t, transport.Token(now+10), renewal.SkipTo(b, now))
+}
+
 // Without a quorum for the skip, a writer could hold a token below the bound.
 func TestSkipReopensMastersOnlyAfterAQuorum(t *testing.T) {
 	skip := Skip{Closed: []int{3, 4}}

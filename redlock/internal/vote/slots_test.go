@@ -57,6 +57,7 @@ func (states slotStates) replyOf(master int) Reply {
 // The client has acted on slot 0, so a late quorum for slot 2 must not win the ballot.
 func TestSlotChoiceKeepsItsSlotOnceSettled(t *testing.T) {
 	choice, b := countSurveys(transport.OpAcquire, []slotStates{{offered, free, free}})
+	assert.False(t, b.TimedOut)
 	b.TimedOut = true
 
 	choice.Settle()
@@ -129,6 +130,19 @@ func TestSlotChoicePicksTheSlotThatIsClosestToAQuorum(t *testing.T) {
 		"the slot with the most grants": {
 			replies: []slotStates{{offered, free, free}, {offered, free, free}, {free, offered, free}},
 			want:    pick{slot: 0, grants: 2},
+		},
+		"a slot that is free on a quorum beats one with more grants": {
+			replies: []slotStates{{offered, free, free}, {offered, free, free}, {client1, free, offered}},
+			want:    pick{slot: 2, grants: 1},
+		},
+		"among slots that are free on a quorum, the grants decide": {
+			replies: []slotStates{
+				{offered, free, free},
+				{offered, free, free},
+				{free, offered, free},
+				{client1, free, offered},
+			},
+			want: pick{slot: 0, grants: 2},
 		},
 		"a free slot beats a taken one with more grants": {
 			replies: []slotStates{

@@ -187,6 +187,10 @@ func TestTokenChoiceConfirmsDifferentTokens(t *testing.T) {
 			replies: []Reply{grant(5), grant(6), grant(5), grant(5), grant(6)},
 			want:    Step{Action: Accept, Token: 5},
 		},
+		"more than a quorum is below the limit": {
+			replies: []Reply{grant(5), grant(7), grant(5), grant(6)},
+			want:    Step{Action: Confirm, Token: 7, Hurry: true},
+		},
 		"a token above the limit is ignored": {
 			replies: []Reply{grant(5), grant(6), grant(5), grant(9)},
 			want:    Step{Action: Confirm, Token: 6, Hurry: true},
