@@ -69,3 +69,30 @@ func TestLimitsNameMiniredisAndInconclusiveRuns(t *testing.T) {
 
 	assertContainsAll(t, strings.Join(r.limits(), " "), "No real redis-server", "Inconclusive: 1 combination")
 }
+
+func TestGridTellsAScenarioFromItsRepetitionOnAnotherResource(t *testing.T) {
+	r := Results{Cells: []Cell{{World: Live, Fault: "gc-pause"}, {World: Live, Fault: "gc-pause/file", Resource: "file"}}}
+
+	g := r.grid(Live)
+
+	assert.Equal(t, []string{"gc-pause", "gc-pause/file"}, g.faults)
+	assert.Equal(t, []string{"gc-pause"}, g.inMemory)
+}
+
+func TestGridExplainsEveryMissingResult(t *testing.T) {
+	missing := func(fault, scheme, why string, expected chaos.Outcome) Cell {
+		return Cell{World: Live, Fault: fault, Scheme: scheme, Why: why, Verdict: chaos.Inconclusive, Expected: expected}
+	}
+	r := Results{Cells: []Cell{
+		missing("crash", "a", "no disk", chaos.Inconclusive),
+		missing("crash", "b", "no restart", chaos.Inconclusive),
+		missing("pause", "a", "a stall", chaos.Holds),
+		missing("pause", "b", "no disk", chaos.Inconclusive),
+	}}
+
+	assert.Equal(t, []string{
+		"Not possible for a in crash; for b in pause: no disk",
+		"Not possible for b in crash: no restart",
+		"Inconclusive for a in pause: a stall",
+	}, r.grid(Live).missing())
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // pictured identifies the run that Picture draws.
@@ -31,6 +32,20 @@ func TestPictureRefusesARunWithoutALostUpdate(t *testing.T) {
 	err := Picture(io.Discard, []Story{{Key: pictured, Events: fencedPause()}})
 
 	assert.Error(t, err, "the picture would claim a lost update")
+}
+
+// Each of the other runs differs from the pictured one in a single respect, and has no events.
+func TestPictureFindsItsRunAmongSimilarOnes(t *testing.T) {
+	stories := []Story{
+		{Key: Key{World: Sim, Scheme: fiveMasters, Fault: "gc-pause", Guard: chaos.NoGuard}},
+		{Key: Key{World: Live, Scheme: oneMaster, Fault: "gc-pause", Guard: chaos.NoGuard}},
+		{Key: Key{World: Live, Scheme: "redlock/3", Fault: "gc-pause", Guard: chaos.NoGuard}},
+		{Key: Key{World: Live, Scheme: fiveMasters, Fault: "gc-pause/file", Guard: chaos.NoGuard}},
+		{Key: Key{World: Live, Scheme: fiveMasters, Fault: "gc-pause", Guard: chaos.GuardWrites}},
+		{Key: pictured, Events: unfencedPause()},
+	}
+
+	assert.NoError(t, Picture(io.Discard, stories))
 }
 
 // fencedStory returns h as the run that SaveFencedPicture draws.
@@ -64,6 +79,24 @@ func TestSaveFencedPictureExplainsTheRefusalWithShortTokens(t *testing.T) {
 
 	require.NoError(t, xml.Unmarshal([]byte(svg), new(struct{})))
 	assertContainsAll(t, svg, "gets the lock, token 1<", "read 0, token 2<", "token 1 is smaller than 2<")
+}
+
+func TestSaveFencedPictureBlamesTheLargestTokenThatTheResourceHadAccepted(t *testing.T) {
+	read := func(token redlock.Token) chaos.Event { return chaos.Event{Actor: "2", Kind: chaos.Read, Token: token} }
+	wrote := func(token redlock.Token) chaos.Event { return chaos.Event{Actor: "2", Kind: chaos.Wrote, Token: token} }
+	refused := chaos.Event{Actor: "1", Kind: chaos.Refused, Op: chaos.Wrote, Token: 1}
+	tests := map[string]chaos.History{
+		"only a read":                    {read(3), refused},
+		"only a write":                   {wrote(3), refused},
+		"several tokens":                 {wrote(2), read(3), refused},
+		"a smaller one is recorded late": {read(3), wrote(2), refused},
+		"a larger one follows":           {read(3), refused, read(4)},
+	}
+	for name, h := range tests {
+		t.Run(name, func(t *testing.T) {
+			assert.Contains(t, fencedPicture(t, fencedStory(h)), "token 1 is smaller than 3<")
+		})
+	}
 }
 
 func TestSaveFencedPictureRemovesTheOldFileIfTheRunDoesNotShowFencing(t *testing.T) {
