@@ -83,6 +83,7 @@ func TestHandlersRefuseAnInvalidToken(t *testing.T) {
 				resp := serve(h, newRequest(tokens...))
 
 				assert.Equal(t, http.StatusBadRequest, resp.StatusCode)
+				assert.Contains(t, readBody(t, resp), redlock.ErrInvalid.Error())
 			})
 		})
 	}
@@ -111,12 +112,13 @@ func TestHandlerAnswers412WithBothTokens(t *testing.T) {
 	assert.Equal(t, http.StatusPreconditionFailed, resp.StatusCode)
 	assert.Equal(t, "application/problem+json", resp.Header.Get("Content-Type"))
 	var body struct {
-		Status      int
-		Detail      string
-		Token, Seen int64
+		Status        int
+		Title, Detail string
+		Token, Seen   int64
 	}
 	require.NoError(t, json.Unmarshal([]byte(readBody(t, resp)), &body))
 	assert.Equal(t, http.StatusPreconditionFailed, body.Status)
+	assert.Equal(t, "Precondition Failed", body.Title)
 	assert.Equal(t, int64(33), body.Token)
 	assert.Equal(t, int64(34), body.Seen)
 	assert.Contains(t, body.Detail, "33 is below 34")
@@ -311,9 +313,12 @@ func TestRefusedKeepsTheBodyReadable(t *testing.T) {
 
 // Each case sends its headers in a different way, and the guard must correct them before they go out.
 func TestHandlersOverrideTheWrappedHandlersCacheHeaders(t *testing.T) {
+	proxyHeaders := []string{"CDN-Cache-Control", "Surrogate-Control", "X-Accel-Expires"}
 	allowCaching := func(w http.ResponseWriter) {
 		w.Header().Set("Cache-Control", "max-age=60")
-		w.Header().Set("CDN-Cache-Control", "max-age=60")
+		for _, header := range proxyHeaders {
+			w.Header().Set(header, "max-age=60")
+		}
 	}
 	tests := map[string]http.HandlerFunc{
 		// FileServer deletes Cache-Control from an error response.
@@ -338,7 +343,9 @@ func TestHandlersOverrideTheWrappedHandlersCacheHeaders(t *testing.T) {
 				resp := serve(h, newRequest("33"))
 
 				assert.Equal(t, "no-store", resp.Header.Get("Cache-Control"))
-				assert.Empty(t, resp.Header.Get("CDN-Cache-Control"))
+				for _, header := range proxyHeaders {
+					assert.Empty(t, resp.Header.Get(header), header)
+				}
 			})
 		})
 	}
@@ -425,4 +432,27 @@ func TestHandlersForbidCachingEvenThroughTheUnwrappedWriter(t *testing.T) {
 	eachHandler(t, bypass, func(t *testing.T, h http.Handler) {
 		assert.Equal(t, "no-store", serve(h, newRequest("33")).Header.Get("Cache-Control"))
 	})
+}
+
+// An http2Writer has the optional methods of an HTTP/2 server's ResponseWriter.
+type http2Writer struct{ http.ResponseWriter }
+
+func (http2Writer) Push(string, *http.PushOptions) error { return errFailure }
+func (http2Writer) CloseNotify() <-chan bool             { return make(chan bool) }
+
+func TestWrappedHandlerCanPushAndWatchItsClientOnlyIfTheServerCan(t *testing.T) {
+	var pushErr error
+	var closed <-chan bool
+	h := fence.Require(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		pushErr = w.(http.Pusher).Push("/style.css", nil)
+		closed = w.(interface{ CloseNotify() <-chan bool }).CloseNotify()
+	}))
+
+	h.ServeHTTP(http2Writer{httptest.NewRecorder()}, newRequest("33"))
+	assert.ErrorIs(t, pushErr, errFailure)
+	assert.NotNil(t, closed)
+
+	h.ServeHTTP(httptest.NewRecorder(), newRequest("33"))
+	assert.ErrorIs(t, pushErr, http.ErrNotSupported)
+	assert.Nil(t, closed)
 }

@@ -2,9 +2,11 @@ package fence_test
 
 import (
 	"database/sql"
+	"database/sql/driver"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
@@ -158,4 +160,30 @@ func TestMySQLWritesOnlyARowThatHasItsToken(t *testing.T) {
 		requireFailureAtEachStep(t, set, lockingRead(earlierToken), raiseMySQLToken, lockingRead(ourToken))
 		requireFailureAtEachStep(t, set, lockingRead(ourToken), updateNoRow, lockingRead(ourToken))
 	})
+}
+
+func TestMySQLKeepsSeveralColumnsInOrder(t *testing.T) {
+	const from = " FROM stock WHERE id = ? FOR UPDATE"
+	stock := fence.MySQL{Table: "stock", Key: "id", Mark: "token", Columns: []string{"n", "price"}}
+	lockingRead := func(columns string, found ...driver.Value) step {
+		return step{
+			statement: "SELECT (SELECT count(*)" + from + "), " + columns + from,
+			args:      values{"k", "k"},
+			rows:      []values{append(values{int64(1), int64(ourToken)}, found...)},
+		}
+	}
+	update := step{
+		statement: "UPDATE stock SET n = ?, price = ? WHERE id = ? AND token = ?",
+		args:      values{"7", "1.50", "k", int64(ourToken)},
+		rows:      []values{{}},
+	}
+	writeBack := func(tx *sql.Tx) error {
+		var n, price string
+		require.NoError(t, stock.GetForUpdate(t.Context(), tx, "k", ourToken, &n, &price))
+		return stock.Set(t.Context(), tx, "k", ourToken, n, price)
+	}
+
+	err := runScript(t, writeBack, lockingRead("token, n, price", "7", "1.50"), lockingRead("token"), update)
+
+	assert.NoError(t, err)
 }

@@ -87,11 +87,11 @@ func TestValueCopiesAStringOrASlice(t *testing.T) {
 
 	t.Run("slice of slices", func(t *testing.T) {
 		line := []byte("paid")
-		lines := fence.NewValue([][]byte{line})
+		lines := fence.NewValue([][]byte{line, line})
 
 		clear(line)
 
-		assert.Equal(t, "paid", string(mustRead(t, lines)[0]))
+		assert.Equal(t, [][]byte{[]byte("paid"), []byte("paid")}, mustRead(t, lines))
 	})
 
 	t.Run("slice of bytes", func(t *testing.T) {

@@ -160,11 +160,28 @@ func TestGetSkipsTheUpdateOnlyForAReaderWhoseTokenTheRowHas(t *testing.T) {
 
 		requireStale(t, err, fence.StaleError{Token: ourToken, Seen: laterToken})
 	})
+	t.Run("the transaction was already aborted", func(t *testing.T) {
+		err := runScript(t, get, readOnly, failingWith(rowHas(ourToken), transactionAborted))
+
+		assert.ErrorIs(t, err, transactionAborted)
+	})
 	t.Run("the read-only check fails", func(t *testing.T) {
 		err := runScript(t, get, failingWith(readOnly, queryCanceled))
 
 		assert.ErrorIs(t, err, queryCanceled)
 	})
+}
+
+// Outside a transaction, a row lock would end with its statement.
+func TestGetOnAPoolSendsOnlyASelectIfTheRowHasTheToken(t *testing.T) {
+	read := selectStock("token, n", int64(ourToken))
+	pool := sql.OpenDB(fakeDB(func(statement string, _ values) ([]values, error) {
+		assert.Equal(t, read.statement, statement)
+		return read.rows, nil
+	}))
+	defer pool.Close()
+
+	assert.NoError(t, sqlStock.Get(t.Context(), pool, "k", ourToken, new(string)))
 }
 
 // SQLite cannot report whether a transaction is read-only.
@@ -213,10 +230,12 @@ func TestRowGuardsSendNothingThatCouldLowerTheToken(t *testing.T) {
 	// The token column is also a data column, so Set could overwrite it.
 	badSQL := fence.SQL{Table: "stock", Key: "id", Mark: "token", Columns: []string{"TOKEN"}}
 	badMySQL := fence.MySQL(badSQL)
+	badSecond := fence.SQL{Table: "stock", Key: "id", Mark: "token", Columns: []string{"n", "token"}}
 
 	tests := map[string]func(*sql.Tx) error{
 		"SQL, token column":   func(tx *sql.Tx) error { return badSQL.Set(t.Context(), tx, "k", ourToken, 1) },
 		"MySQL, token column": func(tx *sql.Tx) error { return badMySQL.Set(t.Context(), tx, "k", ourToken, 1) },
+		"SQL, second column":  func(tx *sql.Tx) error { return badSecond.Set(t.Context(), tx, "k", ourToken, 8, 1) },
 		"SQL, zero token":     func(tx *sql.Tx) error { return sqlStock.Set(t.Context(), tx, "k", 0, "8") },
 		"MySQL, zero token":   func(tx *sql.Tx) error { return mysqlStock.Set(t.Context(), tx, "k", 0, "8") },
 	}
@@ -227,6 +246,13 @@ func TestRowGuardsSendNothingThatCouldLowerTheToken(t *testing.T) {
 			assert.ErrorIs(t, err, redlock.ErrInvalid)
 		})
 	}
+}
+
+func TestGetMayReadTheTokenColumn(t *testing.T) {
+	tokens := fence.SQL{Table: "stock", Key: "id", Mark: "token", Columns: []string{"token"}}
+	get := func(tx *sql.Tx) error { return tokens.Get(t.Context(), tx, "k", ourToken, new(string)) }
+
+	assert.NoError(t, runScript(t, get, readOnlyIs("on"), selectStock("token, token", int64(ourToken))))
 }
 
 func TestSQLReadsALargeTokenFromAColumnOfDoubles(t *testing.T) {

@@ -108,6 +108,30 @@ func TestGuardChecksEverySlotOfALock(t *testing.T) {
 	}
 }
 
+// A statement takes 400 locks, so these need three statements.
+func TestGuardRefusesAStaleTokenInAnyBatch(t *testing.T) {
+	ctx := t.Context()
+	for i := range 801 {
+		ctx = fence.WithLock(ctx, fmt.Sprintf("%03d", i), firstSlot, ourToken)
+	}
+	for _, staleLock := range []string{"000", "399", "400", "800"} {
+		upsert := func(_ string, args values) (rows []values, _ error) {
+			for row := range slices.Chunk(args, 2) { // a name and a token
+				if row[0] == staleLock {
+					row[1] = int64(laterToken)
+				}
+				rows = append(rows, row)
+			}
+			return rows, nil
+		}
+
+		err := inFakeTx(t, func(tx *sql.Tx) error { return lockTokens.Guard(ctx, tx) }, upsert)
+
+		requireStale(t, err, fence.StaleError{Token: ourToken, Seen: laterToken})
+		assert.ErrorContains(t, err, fmt.Sprintf("lock %q", staleLock))
+	}
+}
+
 func TestGuardBlamesTheTableForAnUnexpectedRow(t *testing.T) {
 	unexpected := map[string][]values{
 		"no row":             {},
@@ -213,6 +237,7 @@ func TestCreateStatementGivesEachNameOneRowWithAnExactToken(t *testing.T) {
 	assert.Contains(t, fence.PostgresTable("t").CreateStatement(), withText)
 	assert.Contains(t, fence.SQLiteTable("t").CreateStatement(), withText)
 	assert.Contains(t, fence.MySQLTable("t").CreateStatement(), withBinary)
+	assert.Empty(t, fence.Table{}.CreateStatement())
 }
 
 // statementsFor guards a number of locks, checks that each token is sent as an argument, and returns the
@@ -264,9 +289,10 @@ func TestGuardSuggestsCreatingTheTableOnlyIfItIsMissing(t *testing.T) {
 	tests := []struct {
 		name    string
 		table   fence.Table
-		missing error // how this database reports a missing table
+		missing error // how this database reports a missing or wrong table
 	}{
 		{name: "PostgreSQL", table: fence.PostgresTable("t"), missing: undefinedTable},
+		{name: "pgx, wrong type", table: fence.PostgresTable("t"), missing: errors.New("failed to encode args[1]")},
 		{name: "SQLite", table: fence.SQLiteTable("t"), missing: errors.New("no such table: t")},
 		{
 			name:    "MySQL",
@@ -278,6 +304,7 @@ func TestGuardSuggestsCreatingTheTableOnlyIfItIsMissing(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			err := guardOnFailingDB(t, tt.table, tt.missing)
 			requireDatabaseError(t, err, tt.missing)
+			assert.ErrorContains(t, err, `lock "a" and 1 more`)
 			assert.ErrorContains(t, err, tt.table.CreateStatement())
 
 			for _, other := range assortedErrors {

@@ -160,6 +160,23 @@ func TestRequestCanceledAtItsTurnLeavesTheResourceFree(t *testing.T) {
 	})
 }
 
+// A larger token refuses the waiting request just as that request is canceled.
+func TestRequestCanceledAtItsRefusalIsNotServed(t *testing.T) {
+	canceled, cancel := context.WithCancel(t.Context())
+	cancel()
+	for range 50 { // the guard notices either event first, at random
+		var guards fence.Guards
+		h := fence.Handler(&guards, func(*http.Request) string { return "a" }, notReached(t))
+		sendLargerToken := func() { serve(h, newRequest("34").WithContext(canceled)) }
+
+		err := guards.Do("a", 33, func() error {
+			return fence.Refused(serve(h, newRequest("33").WithContext(canceledAtItsTurn{canceled, sendLargerToken})))
+		})
+
+		requireStale(t, err, fence.StaleError{Token: 33, Seen: 34})
+	}
+}
+
 func TestReadRunsConcurrentlyWithAnotherRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // fails if the inner read waits
 		var g fence.Guards
