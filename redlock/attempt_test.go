@@ -123,3 +123,28 @@ func TestAcquireReturnsNoLockIfTheClientIsClosedMeanwhile(t *testing.T) {
 		m.assertKeyCount(t, "lock", 0)
 	})
 }
+
+// The waiter's first attempt after the release sets all keys, but loses the replies. Other waiters may
+// have seen those keys and gone to sleep.
+func TestRollbackWakesAWaiterAndKeepsItsPlaceInLine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, holder := lockInMemory(t)
+		client := m.clientWithSubscriptions(t)
+		defer client.Close()
+		waiter := acquireAsync(t.Context(), client.Acquire, "lock")
+		m.advanceInSteps(t, time.Second)
+		m.setFault(onlyForOp(transport.OpAcquire, failOn(errReplyLost, 0, 1, 2)))
+
+		mustRelease(t, holder)
+		synctest.Wait()
+
+		rollback := m.requests(transport.OpRelease)[1]
+		assert.True(t, rollback.Wake)
+		assert.Empty(t, rollback.Ticket)
+
+		m.setFault(nil)
+		m.advanceUntilAcquireReturns(t, waiter, time.Millisecond)
+		mustRelease(t, awaitGrant(t, waiter))
+		assert.NotEmpty(t, m.last(transport.OpRelease).Ticket, "a holder's release removes its ticket")
+	})
+}

@@ -36,6 +36,14 @@ func (c *Client) Settled() bool {
 	return c.core.work.Load() == activeRetriers
 }
 
+// MissedReleases returns how many releases the client remembers for a master.
+func (c *Client) MissedReleases(master int) int {
+	r := &c.retriers[master]
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.byValue)
+}
+
 // Queued returns how many acquisitions wait behind the front of a name's queue.
 func (c *Client) Queued(name string) int { return c.queues.Waiting(name) }
 

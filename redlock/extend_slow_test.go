@@ -2,6 +2,7 @@ package redlock_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"runtime"
 	"sync/atomic"
@@ -226,4 +227,99 @@ func TestSlowRoundOutlastsTheConnectionTimeouts(t *testing.T) {
 
 	eventually(t, "the lease is extended", func() bool { return l.Until().After(until) })
 	assert.Equal(t, int32(1), failures.Load(), "traced failures")
+}
+
+// The TTL is 8 s, so an unanswered extension is retried after a second, or after a shorter master
+// timeout. The first retry is a slow round.
+func TestExtendReportsTheOutcomeOfItsRetries(t *testing.T) {
+	const s, lost = time.Second, clock.Forever
+	tests := map[string]struct {
+		timeout      time.Duration // 0 for the default of 400 ms
+		first, later time.Duration // the time that the masters need for the first round, and for the others
+		fault        error
+		want         error
+		wantTime     time.Duration
+		wantExtended bool // in the end
+	}{
+		"the first round is slow": {timeout: 3 * s, first: 2 * s, later: lost, wantTime: 2 * s, wantExtended: true},
+		"the first round is lost": {timeout: 3 * s, first: lost, wantTime: s, wantExtended: true},
+		"all rounds are lost":     {timeout: 3 * s, first: lost, later: lost, want: redlock.ErrNoQuorum, wantTime: 3 * s},
+		"a retry outlasts the timeout": {
+			timeout: 3 * s, first: lost, later: 4 * s,
+			want: redlock.ErrNoQuorum, wantTime: 3 * s, wantExtended: true,
+		},
+		"the lease expires":    {first: lost, later: lost, want: redlock.ErrExpired, wantTime: 7 * s},
+		"the retry is refused": {first: lost, fault: wrongType, want: wrongType, wantTime: 400 * time.Millisecond},
+	}
+	for name, test := range tests {
+		t.Run(name, inBubble(func(t *testing.T) {
+			var failed atomic.Bool
+			var rounds atomic.Int32
+			trace := &redlock.Trace{
+				RoundStarted: func(redlock.Op, string) { rounds.Add(1) },
+				ExtendFailed: func(string, error) { failed.Store(true) },
+			}
+			opts := []redlock.Option{redlock.WithTTL(8 * s), redlock.WithTrace(trace)}
+			if test.timeout > 0 {
+				opts = append(opts, redlock.WithMasterTimeout(test.timeout))
+			}
+			m, l := lockInMemory(t, opts...)
+			until := l.Until()
+			m.clock.Advance(s)
+			m.fault = func(int, request) error { return test.fault }
+			m.delayAll(test.first)
+			m.clock.AfterFunc(time.Millisecond, func() { m.delayAll(test.later) })
+
+			took, err := m.measure(t, 100*time.Millisecond, func() error { return l.Extend(t.Context()) })
+			m.advanceInSteps(t, 10*s)
+
+			assert.ErrorIs(t, err, test.want)
+			assert.Equal(t, test.wantTime, took)
+			assert.Equal(t, test.wantExtended, l.Until().After(until), "whether the lease was extended")
+			assert.Equal(t, err != nil, failed.Load(), "whether a failure was traced")
+			assert.GreaterOrEqual(t, int(rounds.Load()), len(m.requests()), "traced rounds")
+		}))
+	}
+}
+
+// A hookedClock passes each reading through a function, if one is set.
+type hookedClock struct {
+	*clock.Virtual
+	onNow func(clock.Reading) clock.Reading
+}
+
+func (c *hookedClock) Now() clock.Reading {
+	if c.onNow == nil {
+		return c.Virtual.Now()
+	}
+	return c.onNow(c.Virtual.Now())
+}
+
+// The process pauses past the end of the old lease, just before one of its clock readings. The test tries
+// each reading, with masters so slow that Extend sends every kind of round.
+func TestExtendSucceedsOnlyIfTheLockSurvivesAPause(t *testing.T) {
+	for pauseAt, paused := int32(1), true; paused; pauseAt++ {
+		synctest.Test(t, func(t *testing.T) {
+			m := newMemoryMasters(1)
+			pausing := &hookedClock{Virtual: m.clock}
+			l := mustAcquire(t, m.client(t, redlock.WithClock(pausing)), "lock")
+			m.clock.Advance(8 * time.Second)
+			m.delayAll(700 * time.Millisecond)
+			var readings atomic.Int32
+			pausing.onNow = func(now clock.Reading) clock.Reading {
+				if readings.Add(1) < pauseAt {
+					return now
+				}
+				return now.Add(2 * time.Second)
+			}
+
+			err := m.advanceDuringCall(t, 100*time.Millisecond, func() error { return l.Extend(t.Context()) })
+
+			paused = readings.Load() >= pauseAt
+			assert.Equal(t, l.Err() == nil, err == nil, "after a pause at reading %d, Extend returned %v", pauseAt, err)
+			if err != nil && !errors.Is(err, redlock.ErrNoQuorum) { // the first round's timeout
+				requireOnlyError(t, err, redlock.ErrExpired)
+			}
+		})
+	}
 }

@@ -3,12 +3,14 @@ package redlock_test
 import (
 	"context"
 	"fmt"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+	"weak"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -462,7 +464,46 @@ func TestExtendReturnsWhenTheClientIsClosed(t *testing.T) {
 
 		took, err := m.measure(t, 10*time.Millisecond, func() error { return l.Extend(t.Context()) })
 
-		assert.Error(t, err)
+		requireOnlyError(t, err, redlock.ErrNoQuorum) // the last failure
+		assert.IsType(t, new(redlock.QuorumError), err)
 		assert.Equal(t, 2*time.Second, took)
+	})
+}
+
+// A lock can be extended for months, so its extensions must not pile up in memory.
+func TestExtendDoesNotKeepItsContext(t *testing.T) {
+	type key struct{}
+	m, l := lockInMemory(t)
+	m.clock.Advance(time.Second)
+	value := new([100]byte)
+	kept := weak.Make(value)
+
+	require.NoError(t, l.Extend(context.WithValue(t.Context(), key{}, value)))
+	runtime.GC()
+
+	assert.Nil(t, kept.Value())
+	assert.NoError(t, l.Err())
+}
+
+func TestExtendAddsOneTTLOnceTheHoldIsOver(t *testing.T) {
+	const ttl, hold = time.Second, 5 * time.Second
+	t.Run("a rare call with automatic extension", func(t *testing.T) {
+		m, l := lockInMemory(t, redlock.WithTTL(ttl), redlock.WithMinHold(hold), redlock.WithAutoExtend(time.Hour))
+		m.clock.Advance(hold + ttl/2)
+
+		require.NoError(t, l.Extend(t.Context()))
+
+		assert.Equal(t, ttl, m.timeLeft(0, "lock"))
+	})
+	// The first lease covers two master timeouts, so it is longer than the TTL.
+	t.Run("frequent calls after a longer first lease", func(t *testing.T) {
+		m, l := lockInMemory(t, redlock.WithTTL(ttl), redlock.WithMinHold(hold), redlock.WithMasterTimeout(ttl))
+
+		for range 20 {
+			m.clock.Advance(ttl / 2)
+			require.NoError(t, l.Extend(t.Context()))
+		}
+
+		assert.Equal(t, ttl, m.timeLeft(0, "lock"))
 	})
 }

@@ -93,3 +93,33 @@ func TestAcquireThatIsCanceledAtItsGrantLeavesNoHold(t *testing.T) {
 		m.assertKeyCount(t, "lock", 0)
 	}
 }
+
+func TestLeadWaitsForAnOperatorToAllowItsHold(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, client := clientInMemory(t, redlock.WithMinHold(longHold))
+		m.fault = onlyForOp(transport.OpExtend, failOn(serverError("NOPERM this user has no permissions"), 0, 1, 2))
+		terms := make(chan struct{}, 1)
+		go client.Lead(t.Context(), "lock", func(ctx context.Context, _ *redlock.Lock) error {
+			terms <- struct{}{}
+			<-ctx.Done()
+			return nil
+		})
+		m.advanceInSteps(t, 3*time.Second)
+		require.Empty(t, terms)
+
+		m.setFault(nil)
+		m.advanceInSteps(t, 3*time.Second)
+
+		assert.Len(t, terms, 1)
+	})
+}
+
+func TestTryAcquireFailsIfItsLeaseExpiresBeforeItAsksForItsHold(t *testing.T) {
+	m, client := clientInMemory(t, redlock.WithMinHold(longHold))
+	pause := &redlock.Trace{Granted: func(string, redlock.Token, time.Duration) { m.clock.Advance(defaultLease) }}
+
+	_, err := client.TryAcquire(t.Context(), "lock", redlock.WithTrace(pause))
+
+	requireOnlyError(t, err, redlock.ErrExpired)
+	m.assertKeyCount(t, "lock", 0)
+}

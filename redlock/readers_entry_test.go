@@ -181,3 +181,43 @@ func TestReaderStaysExpiredIfTheWallClockJumpsForwardAndBack(t *testing.T) {
 		mustFailToAcquire(t, client, "lock", redlock.ErrExpired)
 	})
 }
+
+func TestReleaseKeepsTheEntryForAReaderThatHasOutlivedItsFirstLease(t *testing.T) {
+	m, client := clientInMemory(t, redlock.WithShared(), redlock.WithAutoExtend(time.Hour))
+	first, second := mustAcquire(t, client, "lock"), mustAcquire(t, client, "lock")
+	m.clock.Advance(2 * redlock.DefaultTTL)
+
+	mustRelease(t, first)
+
+	requireHeld(t, m, second)
+}
+
+// The masters have lost the first reader's entry, and a late copy of its request has recreated it with a
+// new token.
+func TestReaderTakesANewEntryIfTheOldOneHasAnotherToken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, client := clientInMemory(t, redlock.WithShared())
+		first := mustAcquire(t, client, "lock")
+		m.deleteOnAll("lock")
+		m.putOnAll(transport.CounterKey("lock"), highCounter)
+		m.deliver(m.last(transport.OpAcquire), 0, 1, 2, 3, 4)
+
+		_, err := m.timeTryAcquire(t, client)
+
+		require.NoError(t, err)
+		assert.Equal(t, 2, m.entries(), "entries on the master")
+		mustRelease(t, first)
+		assert.Equal(t, 1, client.Entries(), "entries that the next reader can join")
+	})
+}
+
+func TestRefusedReaderWakesAWaiterOnlyIfItHadAKey(t *testing.T) {
+	for _, writersMasters := range [][]int{{0, 1, 2, 3, 4}, {2, 3, 4}} {
+		m, client := clientInMemory(t, redlock.WithShared())
+		m.put("lock", "writer", writersMasters...)
+
+		mustFailToAcquire(t, client, "lock", redlock.ErrHeld)
+
+		assert.Equal(t, len(writersMasters) < 5, m.last(transport.OpRelease).Wake, "with a writer on %v", writersMasters)
+	}
+}

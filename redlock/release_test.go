@@ -1,0 +1,216 @@
+package redlock_test
+
+import (
+	"context"
+	"runtime"
+	"testing"
+	"testing/synctest"
+	"time"
+	"weak"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// Master 4 misses the requests of one operation until the release has returned. The client retries the
+// release with a delay that doubles from 10 ms to a second.
+func TestReleaseIsRetriedOnlyWhileAKeyMayRemain(t *testing.T) {
+	tests := map[string]struct {
+		ttl          time.Duration
+		missed       transport.Op
+		later        error   // the fault after the release
+		wantSeconds  float64 // until the last retry
+		wantCleanups int
+	}{
+		"the master recovers": {
+			ttl: time.Hour, missed: transport.OpRelease,
+			wantCleanups: 1,
+		},
+		"the master turns out to need an operator": {
+			ttl: time.Hour, missed: transport.OpRelease, later: wrongType,
+		},
+		"the master stays silent for two TTLs": {
+			ttl: 10 * time.Second, missed: transport.OpRelease, later: errRequestLost,
+			wantSeconds: 20,
+		},
+		"the acquire request may arrive for two minutes": {
+			ttl: time.Hour, missed: transport.OpAcquire,
+			wantSeconds: 120, wantCleanups: 1,
+		},
+	}
+	for name, test := range tests {
+		t.Run(name, inBubble(func(t *testing.T) {
+			cleanups := 0
+			trace := &redlock.Trace{CleanedUp: func(string, int) { cleanups++ }}
+			m, client := clientInMemory(t, redlock.WithMasterTimeout(10*time.Millisecond), redlock.WithTrace(trace))
+			var lastRequest time.Duration
+			m.before = func(request) { lastRequest = m.clock.Now().Boot }
+			m.fault = onlyForOp(test.missed, failOn(errRequestLost, 4))
+
+			mustRelease(t, mustAcquire(t, client, "lock", redlock.WithTTL(test.ttl)))
+			m.setFault(failOn(test.later, 4))
+			m.advanceUntil(t, "three minutes are over", 100*time.Millisecond, func() bool {
+				return m.clock.Now().Boot > 3*time.Minute
+			})
+
+			assert.InDelta(t, test.wantSeconds, lastRequest.Seconds(), 1)
+			assert.InDelta(t, test.wantSeconds, m.releasesOn(4, "lock"), 6, "about one release per second")
+			assert.Equal(t, test.wantCleanups, cleanups, "traced cleanups")
+			assert.Zero(t, client.MissedReleases(4))
+		}))
+	}
+}
+
+// An outage can fail any number of attempts, so their rollbacks get no exemption from the limit. Once the
+// master has answered them, they are retried only as a precaution, and must not displace a lock's release.
+func TestRollbacksAreRetriedWithinTheLimitAndMakeRoomForARelease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMemoryMasters(3)
+		client := m.client(t)
+		l := mustAcquire(t, client, "lock")
+		m.setFault(failOn(errRequestLost, 0, 1, 2))
+		for range releaseRetryLimit + 10 {
+			require.Error(t, errorOf(client.TryAcquire(t.Context(), "other")))
+		}
+		assert.Equal(t, releaseRetryLimit, client.MissedReleases(0))
+		m.setFault(failOn(errRequestLost, 1, 2))
+		m.advanceInSteps(t, time.Second)
+
+		m.setFault(failOn(errRequestLost, 0))
+		mustRelease(t, l)
+		assert.Equal(t, releaseRetryLimit, client.MissedReleases(0))
+		m.setFault(failOn(errRequestLost, 1, 2))
+		m.advanceInSteps(t, time.Second)
+		m.assertKeyCount(t, "lock", 0)
+	})
+}
+
+// No lease depends on a release, so the rejoin delay does not apply.
+func TestReleaseCountsMastersThatHaveJustRestarted(t *testing.T) {
+	m, client := clientInMemory(t, redlock.WithRejoinDelay(time.Minute))
+	m.clock.Advance(time.Hour)
+	l := mustAcquire(t, client, "lock")
+	for _, master := range m.masters {
+		master.Stop()
+		master.Start()
+	}
+
+	assert.NoError(t, l.Release(t.Context()))
+}
+
+func TestReleaseInTheBackgroundReturnsAndTracesAnEarlierLoss(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var traced error
+		trace := &redlock.Trace{Released: func(_ string, _ time.Duration, err error) { traced = err }}
+		m, l := lockInMemory(t, redlock.WithBackgroundRelease(), redlock.WithTrace(trace))
+		m.putOnAll("lock", "rival")
+		m.clock.Advance(time.Second)
+		require.Error(t, l.Extend(t.Context()))
+
+		err := l.Release(t.Context())
+		synctest.Wait()
+
+		requireOnlyError(t, err, redlock.ErrLost)
+		requireOnlyError(t, traced, redlock.ErrLost)
+	})
+}
+
+// Version 0.1's waiters need the message, but are unlikely to have seen a lock that was released at once.
+func TestReleaseIsAnnouncedUnlessItImmediatelyFollowsTheGrant(t *testing.T) {
+	for _, held := range []time.Duration{0, time.Millisecond} {
+		m, client := clientInMemory(t)
+		m.clock.Advance(time.Second)
+		l := mustAcquire(t, client, "lock")
+		m.clock.Advance(held)
+
+		mustRelease(t, l)
+
+		assert.True(t, m.last(transport.OpRelease).Wake, "after %v", held)
+		assert.Equal(t, held > 0, m.last(transport.OpRelease).Announce, "after %v", held)
+	}
+}
+
+// Unlike the handle's own context, a derived one does not check the lock when it is asked.
+func TestReleaseOfAnInnerHandleCancelsItsDerivedContexts(t *testing.T) {
+	_, client := clientInMemory(t, redlock.WithReentrant())
+	inner := mustTryAcquire(t, mustAcquire(t, client, "lock").Context(), client, "lock")
+	work, cancel := context.WithCancel(inner.Context())
+	defer cancel()
+
+	mustRelease(t, inner)
+
+	assert.ErrorIs(t, context.Cause(work), redlock.ErrReleased)
+}
+
+// The release first reads the clock when it has found no other handle, and the lease is still valid.
+func TestAcquireDoesNotReenterALockWhoseReleaseHasBegun(t *testing.T) {
+	m := newMemoryMasters(5)
+	hooked := &hookedClock{Virtual: m.clock}
+	client := m.client(t, redlock.WithClock(hooked), redlock.WithReentrant())
+	l := mustAcquire(t, client, "lock")
+	nested := l.Context()
+	var err error
+	hooked.onNow = func(now clock.Reading) clock.Reading {
+		hooked.onNow = nil
+		_, err = client.TryAcquire(nested, "lock")
+		return now
+	}
+
+	mustRelease(t, l)
+
+	assert.ErrorIs(t, err, redlock.ErrReleased)
+}
+
+// The lock has timers for its extension, its reader's entry and the repair of master 4. Each of them would
+// keep it in memory.
+func TestLockThatIsOverLeavesNoTimer(t *testing.T) {
+	tests := map[string]func(*testing.T, *memoryMasters, *redlock.Lock){
+		"released": func(t *testing.T, _ *memoryMasters, l *redlock.Lock) { mustRelease(t, l) },
+		"lost": func(_ *testing.T, m *memoryMasters, _ *redlock.Lock) {
+			m.putOnAll("lock", "rival")
+			m.clock.Advance(time.Minute)
+		},
+	}
+	for name, end := range tests {
+		t.Run(name, func(t *testing.T) {
+			m, client := clientInMemory(t, redlock.WithShared(), redlock.WithAutoExtend(redlock.NoLimit))
+			m.fault = failOn(errRequestLost, 4)
+			l := mustAcquire(t, client, "lock")
+			kept := weak.Make(l)
+
+			end(t, m, l)
+			m.mu.Lock()
+			clear(m.records) // the test's own pointers into the lock
+			m.sent = nil
+			m.mu.Unlock()
+			runtime.GC()
+
+			assert.Nil(t, kept.Value())
+		})
+	}
+}
+
+// A subscriber of the release channel is a waiter of version 0.1, for which the masters leave the lock
+// free. It may never take the lock, so the client must wake the other waiters a moment later.
+func TestReleaseThatYieldsToAnOldVersionIsFollowedByAHandover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, l := lockInMemory(t)
+		for _, master := range m.masters {
+			go master.Subscribe(t.Context(), transport.ReleaseChannel("lock"), func(string) {})
+		}
+		client := m.clientWithSubscriptions(t)
+		defer client.Close()
+		waiter := acquireAsync(t.Context(), client.Acquire, "lock")
+		m.advanceInSteps(t, 2*time.Second)
+
+		mustRelease(t, l)
+		took, err := m.measure(t, time.Millisecond, func() error { return (<-waiter).err })
+
+		require.NoError(t, err)
+		assert.Equal(t, 5*time.Millisecond, took)
+	})
+}
