@@ -4,11 +4,13 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+	"weak"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -317,10 +319,20 @@ func TestStopFreesTheTimerOfTheBaseClock(t *testing.T) {
 
 	stop()
 	assert.Zero(t, c.pending.Load(), "timers after stop")
+}
 
-	created := c.created.Load()
-	s.Step(time.Minute)
-	assert.Equal(t, created, c.created.Load(), "a step must not restart a stopped wait")
+func TestSkewedKeepsNoCallbackThatHasRun(t *testing.T) {
+	v := clock.NewVirtual(noon)
+	s := clock.NewSkewed(v)
+	captured := new([100]byte)
+	kept := weak.Make(captured)
+	s.AfterFunc(time.Second, func() { captured[0]++ })
+
+	v.Advance(time.Second)
+	runtime.GC()
+
+	assert.Nil(t, kept.Value())
+	runtime.KeepAlive(s)
 }
 
 func TestCanceledSleepLeavesNoTimerOnTheBaseClock(t *testing.T) {

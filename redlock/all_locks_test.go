@@ -361,6 +361,7 @@ func TestLocksFollowALaterLockThatExpiresFirstOnTheBootClock(t *testing.T) {
 	require.NoError(t, ls.Lock("a").Extend(t.Context()))
 	assert.Equal(t, defaultLease-time.Second, ls.Remaining(), "limited by lock b")
 
+	m.clock.Advance(2 * time.Second) // so that b's new lease is not shorter on the wall clock
 	require.NoError(t, ls.Lock("b").Extend(t.Context()))
-	assert.Equal(t, defaultLease, ls.Remaining(), "after both extensions")
+	assert.Equal(t, defaultLease-2*time.Second, ls.Remaining(), "limited by lock a")
 }

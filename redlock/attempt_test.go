@@ -18,28 +18,28 @@ import (
 // If the masters' counters differ, an attempt needs a second round, in which a quorum confirms its
 // token.
 
-// withOneCounterAhead returns five masters that make their client confirm its token.
-func withOneCounterAhead(t *testing.T, opts ...redlock.Option) (*memoryMasters, *redlock.Client) {
+// mastersWithOneCounterAhead returns five masters that make their client confirm its token.
+func mastersWithOneCounterAhead(t *testing.T, opts ...redlock.Option) (*memoryMasters, *redlock.Client) {
 	m, client := clientInMemory(t, opts...)
-	m.put(transport.CounterKey("lock"), "4000000000000000", 0)
+	m.put(transport.CounterKey("lock"), highCounter, 0)
 	return m, client
 }
 
-func TestAcquireFailsUnlessAQuorumConfirmsItsTokenInTime(t *testing.T) {
+func TestTryAcquireFailsUnlessAQuorumConfirmsItsTokenInTime(t *testing.T) {
 	tests := map[string]struct {
-		spoil func(*memoryMasters)
-		want  error
+		injectFault func(*memoryMasters)
+		want        error
 	}{
 		"a majority is silent": {
-			spoil: func(m *memoryMasters) { m.setFault(failOn(errRequestLost, 0, 1, 2)) },
-			want:  redlock.ErrNoQuorum,
+			injectFault: func(m *memoryMasters) { m.setFault(failOn(errRequestLost, 0, 1, 2)) },
+			want:        redlock.ErrNoQuorum,
 		},
 		"a rival has taken a majority": {
-			spoil: func(m *memoryMasters) { m.put("lock", "rival", 0, 1, 2) },
-			want:  redlock.ErrHeld,
+			injectFault: func(m *memoryMasters) { m.put("lock", "rival", 0, 1, 2) },
+			want:        redlock.ErrHeld,
 		},
 		"the lease expires and a rival takes over": {
-			spoil: func(m *memoryMasters) {
+			injectFault: func(m *memoryMasters) {
 				m.clock.Advance(defaultLease)
 				m.putOnAll("lock", "rival")
 			},
@@ -48,8 +48,8 @@ func TestAcquireFailsUnlessAQuorumConfirmsItsTokenInTime(t *testing.T) {
 	}
 	for name, test := range tests {
 		t.Run(name, inBubble(func(t *testing.T) {
-			m, client := withOneCounterAhead(t)
-			m.before = beforeOp(transport.OpConfirm, func() { test.spoil(m) })
+			m, client := mastersWithOneCounterAhead(t)
+			m.before = beforeOp(transport.OpConfirm, func() { test.injectFault(m) })
 
 			err := m.advanceDuringCall(t, time.Millisecond, func() error { return errorOf(client.TryAcquire(t.Context(), "lock")) })
 
@@ -63,7 +63,7 @@ func TestAcquireFailsUnlessAQuorumConfirmsItsTokenInTime(t *testing.T) {
 // client gets the free lock.
 func TestTryAcquireRetriesIfFailedMastersPreventedTheConfirmation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m, client := withOneCounterAhead(t)
+		m, client := mastersWithOneCounterAhead(t)
 		m.fault = failOn(errRequestLost, 3, 4)
 		m.before = beforeOp(transport.OpConfirm, sync.OnceFunc(func() { m.deleteKey("lock", 2) }))
 
@@ -74,12 +74,12 @@ func TestTryAcquireRetriesIfFailedMastersPreventedTheConfirmation(t *testing.T) 
 	})
 }
 
-func TestAcquireConfirmsALargerCounterUnlessItIsCanceled(t *testing.T) {
+func TestTryAcquireConfirmsALargerCounterUnlessItIsCanceled(t *testing.T) {
 	const larger redlock.Token = 5000000000000000
 	for _, canceled := range []bool{false, true} {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		m, client := withOneCounterAhead(t)
+		m, client := mastersWithOneCounterAhead(t)
 		m.before = beforeOp(transport.OpConfirm, func() {
 			m.put(transport.CounterKey("lock"), fmt.Sprint(larger), 1, 2, 3)
 			if canceled {
@@ -91,6 +91,7 @@ func TestAcquireConfirmsALargerCounterUnlessItIsCanceled(t *testing.T) {
 
 		if canceled {
 			assert.Error(t, err)
+			assert.Len(t, m.requests(transport.OpConfirm), 1)
 		} else if assert.NoError(t, err) {
 			assert.Equal(t, larger, l.Token())
 		}
@@ -99,7 +100,7 @@ func TestAcquireConfirmsALargerCounterUnlessItIsCanceled(t *testing.T) {
 
 // A master may have missed this reader's request, and have the entry only from an earlier reader.
 func TestReaderRenewsItsEntryWhenItConfirmsItsToken(t *testing.T) {
-	m, client := withOneCounterAhead(t, redlock.WithShared())
+	m, client := mastersWithOneCounterAhead(t, redlock.WithShared())
 	m.fault = failOn(errRequestLost, 3, 4)
 
 	mustAcquire(t, client, "lock")
@@ -109,7 +110,7 @@ func TestReaderRenewsItsEntryWhenItConfirmsItsToken(t *testing.T) {
 	assert.Equal(t, redlock.DefaultTTL, confirmations[0].TTL)
 }
 
-func TestAcquireReturnsNoLockIfTheClientIsClosedMeanwhile(t *testing.T) {
+func TestTryAcquireReturnsNoLockIfTheClientIsClosedMeanwhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, client := clientInMemory(t)
 		m.before = beforeOp(transport.OpAcquire, func() {
@@ -124,9 +125,9 @@ func TestAcquireReturnsNoLockIfTheClientIsClosedMeanwhile(t *testing.T) {
 	})
 }
 
-// The waiter's first attempt after the release sets all keys, but loses the replies. Other waiters may
+// The waiter's first attempt after the release sets all keys, but loses three replies. Other waiters may
 // have seen those keys and gone to sleep.
-func TestRollbackWakesAWaiterAndKeepsItsPlaceInLine(t *testing.T) {
+func TestRollbackWakesAWaiterAndKeepsTheCallersPlaceInLine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, holder := lockInMemory(t)
 		client := m.clientWithSubscriptions(t)
@@ -140,11 +141,55 @@ func TestRollbackWakesAWaiterAndKeepsItsPlaceInLine(t *testing.T) {
 
 		rollback := m.requests(transport.OpRelease)[1]
 		assert.True(t, rollback.Wake)
-		assert.Empty(t, rollback.Ticket)
+		assert.Empty(t, rollback.Ticket, "the masters would remove a ticket from their wait lists")
 
 		m.setFault(nil)
 		m.advanceUntilAcquireReturns(t, waiter, time.Millisecond)
 		mustRelease(t, awaitGrant(t, waiter))
 		assert.NotEmpty(t, m.last(transport.OpRelease).Ticket, "a holder's release removes its ticket")
 	})
+}
+
+// Only master 0 grants the lock, and it then becomes slow. A caller that exits right after the refusal
+// must not leave that key behind.
+func TestTryAcquireWaitsForTheRollbackOfItsKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, client := clientInMemory(t)
+		m.put("lock", "rival", 1, 2, 3, 4)
+		m.after = func(request) { m.delayAll(300 * time.Millisecond) }
+
+		took, err := m.timeTryAcquire(t, client)
+
+		requireOnlyError(t, err, redlock.ErrHeld)
+		assert.Equal(t, 300*time.Millisecond, took)
+	})
+}
+
+// The first caller is still backing off when TryAcquire shows that the outage is over.
+func TestGrantReplacesAnOutageAsTheReasonOfQueuedCallers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, client := clientInMemory(t)
+		m.clock.Advance(time.Hour)
+		m.fault = failOn(errRequestLost, 0, 1, 2)
+		acquireAsync(t.Context(), client.Acquire, "lock", redlock.WithRetry(time.Hour, time.Hour), withSeed())
+		synctest.Wait()
+		second := acquireAsync(t.Context(), client.Acquire, "lock", redlock.WithMaxWait(5*time.Second))
+		synctest.Wait()
+
+		m.setFault(nil)
+		mustTryAcquire(t, t.Context(), client, "lock")
+		m.advanceUntilAcquireReturns(t, second, time.Second)
+
+		requireOnlyError(t, (<-second).err, redlock.ErrHeld)
+	})
+}
+
+func TestAcquireLetsASingleMasterChooseTheToken(t *testing.T) {
+	m := newMemoryMasters(1)
+	client := m.client(t)
+	mustAcquire(t, client, "another lock") // the client learns the master's time
+
+	mustAcquire(t, client, "lock")
+
+	assert.Equal(t, transport.OwnTime, m.last(transport.OpAcquire).Token)
 }

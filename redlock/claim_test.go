@@ -101,6 +101,7 @@ func TestReleaseRetriesAreBoundedOnceAQuorumHasConfirmed(t *testing.T) {
 		for _, l := range locks {
 			require.ErrorIs(t, l.Release(t.Context()), redlock.ErrNoQuorum)
 		}
+		assert.Equal(t, len(locks), client.MissedReleases(1))
 
 		// The quorum recovers first, and master 2 ten seconds later.
 		m.setFault(failOn(errRequestLost, 2))

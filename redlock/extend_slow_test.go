@@ -277,7 +277,7 @@ func TestExtendReportsTheOutcomeOfItsRetries(t *testing.T) {
 			assert.Equal(t, test.wantTime, took)
 			assert.Equal(t, test.wantExtended, l.Until().After(until), "whether the lease was extended")
 			assert.Equal(t, err != nil, failed.Load(), "whether a failure was traced")
-			assert.GreaterOrEqual(t, int(rounds.Load()), len(m.requests()), "traced rounds")
+			assert.GreaterOrEqual(t, int(rounds.Load()), len(m.requests()), "traced rounds, of which some time out unsent")
 		}))
 	}
 }

@@ -419,7 +419,7 @@ func clientWithDelay(t *testing.T, n int, opts ...redlock.Option) (*redlock.Clie
 	return client, func(d time.Duration) { delay.Store(int64(d)) }
 }
 
-func TestExtendThatFindsTheLockLostWakesTheClientsNextCaller(t *testing.T) {
+func TestExtendThatFindsItsKeysGoneWakesTheClientsNextCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, client := clientInMemory(t)
 		l := mustAcquire(t, client, "lock")
@@ -485,25 +485,22 @@ func TestExtendDoesNotKeepItsContext(t *testing.T) {
 	assert.NoError(t, l.Err())
 }
 
-func TestExtendAddsOneTTLOnceTheHoldIsOver(t *testing.T) {
+func TestExtendAddsOnlyTheTTLAfterTheHoldOfALockThatExtendsItself(t *testing.T) {
 	const ttl, hold = time.Second, 5 * time.Second
-	t.Run("a rare call with automatic extension", func(t *testing.T) {
-		m, l := lockInMemory(t, redlock.WithTTL(ttl), redlock.WithMinHold(hold), redlock.WithAutoExtend(time.Hour))
-		m.clock.Advance(hold + ttl/2)
+	m, l := lockInMemory(t, redlock.WithTTL(ttl), redlock.WithMinHold(hold), redlock.WithAutoExtend(time.Hour))
+	m.clock.Advance(hold + ttl/2)
 
-		require.NoError(t, l.Extend(t.Context()))
+	require.NoError(t, l.Extend(t.Context()))
 
-		assert.Equal(t, ttl, m.timeLeft(0, "lock"))
-	})
-	// The first lease covers two master timeouts, so it is longer than the TTL.
-	t.Run("frequent calls after a longer first lease", func(t *testing.T) {
-		m, l := lockInMemory(t, redlock.WithTTL(ttl), redlock.WithMinHold(hold), redlock.WithMasterTimeout(ttl))
+	assert.Equal(t, ttl, m.timeLeft(0, "lock"))
+}
 
-		for range 20 {
-			m.clock.Advance(ttl / 2)
-			require.NoError(t, l.Extend(t.Context()))
-		}
+func TestAutoExtendCountsItsFirstPauseFromTheStartOfTheAttempt(t *testing.T) {
+	m, client := clientInMemory(t, redlock.WithTTL(9*time.Second), redlock.WithAutoExtend(time.Hour))
+	m.before = beforeOp(transport.OpAcquire, func() { m.clock.Advance(100 * time.Millisecond) })
+	mustAcquire(t, client, "lock")
 
-		assert.Equal(t, ttl, m.timeLeft(0, "lock"))
-	})
+	m.clock.Advance(2900 * time.Millisecond)
+
+	assert.Len(t, m.requests(transport.OpExtend), 1)
 }

@@ -14,29 +14,29 @@ import (
 )
 
 // A hold that is longer than the TTL is placed by an extension, after the masters have granted the
-// lock. In these tests, that extension fails.
+// lock. In these tests, that extension fails or is never sent.
 
 func TestAcquireReportsWhyItCouldNotPlaceItsHold(t *testing.T) {
 	const maxWait = 2 * time.Second
 	const denied = serverError("NOPERM this user has no permissions")
 	tests := map[string]struct {
-		spoil   func(*memoryMasters)
-		want    error
-		maxTime time.Duration
+		injectFault func(*memoryMasters)
+		want        error
+		maxTime     time.Duration
 	}{
 		"the masters stay silent": {
-			spoil:   func(m *memoryMasters) { m.setFault(onlyForOp(transport.OpExtend, failOn(errRequestLost, 0, 1, 2))) },
-			want:    redlock.ErrNoQuorum,
-			maxTime: 11 * time.Second, // the first lease, which outlasts the wait
+			injectFault: func(m *memoryMasters) { m.setFault(onlyForOp(transport.OpExtend, failOn(errRequestLost, 0, 1, 2))) },
+			want:        redlock.ErrNoQuorum,
+			maxTime:     11 * time.Second, // the first lease, which outlasts the wait
 		},
 		"the masters need an operator": {
-			spoil: func(m *memoryMasters) { m.setFault(onlyForOp(transport.OpExtend, failOn(denied, 0, 1, 2))) },
-			want:  denied,
+			injectFault: func(m *memoryMasters) { m.setFault(onlyForOp(transport.OpExtend, failOn(denied, 0, 1, 2))) },
+			want:        denied,
 		},
 		"another client has taken the lock": {
-			spoil:   func(m *memoryMasters) { m.putOnAll("lock", "rival") },
-			want:    redlock.ErrHeld,
-			maxTime: maxWait + time.Second,
+			injectFault: func(m *memoryMasters) { m.putOnAll("lock", "rival") },
+			want:        redlock.ErrHeld,
+			maxTime:     maxWait + time.Second,
 		},
 	}
 	for name, test := range tests {
@@ -44,7 +44,7 @@ func TestAcquireReportsWhyItCouldNotPlaceItsHold(t *testing.T) {
 			var refusals []error
 			trace := &redlock.Trace{Refused: func(_ string, err error) { refusals = append(refusals, err) }}
 			m, client := clientInMemory(t, redlock.WithTTL(10*time.Second), redlock.WithMinHold(longHold))
-			m.before = beforeOp(transport.OpExtend, func() { test.spoil(m) })
+			m.before = beforeOp(transport.OpExtend, func() { test.injectFault(m) })
 
 			took, err := m.measure(t, 10*time.Millisecond, func() error {
 				return errorOf(client.Acquire(t.Context(), "lock", redlock.WithMaxWait(maxWait), redlock.WithTrace(trace)))
@@ -96,7 +96,8 @@ func TestAcquireThatIsCanceledAtItsGrantLeavesNoHold(t *testing.T) {
 
 func TestLeadWaitsForAnOperatorToAllowItsHold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m, client := clientInMemory(t, redlock.WithMinHold(longHold))
+		logNothing := redlock.WithTrace(&redlock.Trace{LeadFailed: func(string, error) {}})
+		m, client := clientInMemory(t, redlock.WithMinHold(longHold), logNothing)
 		m.fault = onlyForOp(transport.OpExtend, failOn(serverError("NOPERM this user has no permissions"), 0, 1, 2))
 		terms := make(chan struct{}, 1)
 		go client.Lead(t.Context(), "lock", func(ctx context.Context, _ *redlock.Lock) error {

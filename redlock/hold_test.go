@@ -211,7 +211,8 @@ func TestExtendAddsTheHoldIfTheCallerExtendsLessOftenThanItsTTL(t *testing.T) {
 
 func TestExtendAddsOnlyTheTTLIfTheCallerExtendsInTime(t *testing.T) {
 	const ttl, hold = time.Minute, 5 * time.Minute
-	m, l := lockInMemory(t, redlock.WithTTL(ttl), redlock.WithMinHold(hold))
+	// The first lease covers two master timeouts, so it is longer than the TTL too.
+	m, l := lockInMemory(t, redlock.WithTTL(ttl), redlock.WithMinHold(hold), redlock.WithMasterTimeout(ttl))
 
 	for m.clock.Now().Boot < hold+ttl {
 		m.clock.Advance(ttl / 2)
@@ -308,6 +309,7 @@ func TestReleaseDeletesTheKeyAfterTheMinimumHold(t *testing.T) {
 func TestMinimumHoldOutlastsAHolderThatIsGone(t *testing.T) {
 	const hold = 3 * time.Second
 	m := newMemoryMasters(5)
+	m.clock.Advance(time.Hour) // the hold must count from the attempt, not from the clock's zero
 
 	// The holder never releases the lock.
 	mustAcquire(t, m.client(t), "lock", redlock.WithTTL(time.Second), redlock.WithMinHold(hold))
@@ -341,6 +343,7 @@ func TestMinimumHoldReachesAMasterThatMissedTheRelease(t *testing.T) {
 		const hold = 4 * time.Second
 		const lastMaster = 2
 		m := newMemoryMasters(3)
+		m.clock.Advance(time.Hour)
 		client := m.client(t, redlock.WithMinHold(hold))
 		l := mustAcquire(t, client, "lock")
 
@@ -351,7 +354,8 @@ func TestMinimumHoldReachesAMasterThatMissedTheRelease(t *testing.T) {
 		m.advanceUntil(t, "the release is repeated", 10*time.Millisecond, func() bool {
 			return m.releasesOn(lastMaster, "lock") == 2
 		})
-		elapsed := m.clock.Now().Boot
+		m.assertKeyCount(t, "lock", 3)
+		elapsed := m.clock.Now().Boot - time.Hour
 		requireFreeAfter(t, m, "lock", hold-elapsed)
 		m.assertKeyCount(t, "lock", 0) // without the retry, the last master would keep its key for 10 s
 	})

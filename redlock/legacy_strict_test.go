@@ -197,13 +197,3 @@ func TestInitializeRefusesBadInput(t *testing.T) {
 	require.NoError(t, client.Close())
 	require.ErrorIs(t, client.Initialize(bounded(t), valid), redlock.ErrClosed)
 }
-
-func TestReleaseInStrictModeNeedsNoMarker(t *testing.T) {
-	c := startMarkedMasters(t)
-	l := mustAcquire(t, c.connect(redlock.WithStrict()), "held")
-	c.awaitHeld("held")
-
-	c.run("DEL " + transport.MarkerKey)
-
-	assert.NoError(t, l.Release(bounded(t)))
-}

@@ -160,7 +160,9 @@ func TestReleaseOfAHandleCancelsItsContextsOnlyOnce(t *testing.T) {
 		require.NoError(t, err)
 
 		early, _ := handle.Bind(t.Context())
+		derived := childContext(t, early)
 		require.NoError(t, handle.Release(t.Context()))
+		require.ErrorIs(t, context.Cause(derived), redlock.ErrReleased)
 		late, _ := handle.Bind(t.Context())
 
 		require.ErrorIs(t, context.Cause(early), redlock.ErrReleased)

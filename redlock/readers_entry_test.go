@@ -102,28 +102,24 @@ func TestAcquireDoesNotRestoreTheLostEntryOfAnotherReader(t *testing.T) {
 }
 
 // The first reader's acquire request is delayed until the last reader has released their entry, so it recreates
-// the entry on master 0. The client must repeat the release there.
+// the entry on two masters. The client must repeat the release there.
 func TestReleaseOfAnEntryIsRepeatedForItsEarlierReaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, client := clientInMemory(t, redlock.WithShared())
-		var late *request // the first request to master 0
-		withholdFirstRequest := func(master int, r request) error {
-			if master == 0 && late == nil {
-				late = &r
-				return errRequestLost
-			}
-			return nil
-		}
-		m.fault = withholdFirstRequest
-		first, last := mustAcquire(t, client, "lock"), mustAcquire(t, client, "lock")
+		m.setFault(failOn(errRequestLost, 0, 4))
+		first := mustAcquire(t, client, "lock")
+		late := m.last(transport.OpAcquire)
+		m.setFault(nil)
+		last := mustAcquire(t, client, "lock")
 		mustRelease(t, first)
 		mustRelease(t, last)
+		m.advanceInSteps(t, 3*time.Second) // the first retries find nothing
 
 		late.TTL = 1000 * time.Hour // so only a release removes it
-		m.deliver(*late, 0)
+		m.deliver(late, 0, 4)
 
-		assert.Equal(t, 1, m.entries(), "entries after the late request")
-		m.advanceUntil(t, "the entry is gone", time.Millisecond, func() bool { return m.entries() == 0 })
+		m.assertKeyCount(t, "lock", 2)
+		m.advanceUntil(t, "the entry is gone", time.Millisecond, func() bool { return m.held("lock") == 0 })
 	})
 }
 

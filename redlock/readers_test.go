@@ -18,17 +18,17 @@ import (
 // Readers that start together must get the same token, whichever of them reaches a master first.
 func TestReaderProposesTheCurrentSecondAsItsToken(t *testing.T) {
 	m, client := clientInMemory(t, redlock.WithShared())
-	mustAcquire(t, client, "shows the masters' time")
+	mustAcquire(t, client, "another lock") // the client learns the masters' time
 	m.clock.Advance(1300 * time.Millisecond)
 
-	l := mustAcquire(t, client, "lock")
+	mustAcquire(t, client, "lock")
 
-	assert.Equal(t, epoch.Add(time.Second).UnixMicro(), l.Token())
+	assert.Equal(t, epoch.Add(time.Second).UnixMicro(), m.last(transport.OpAcquire).Token)
 }
 
-// withDisagreeingReaders returns five masters that each list a reader with a different token for an hour.
+// mastersWithSplitReaders returns five masters that each list a reader with a different token for an hour.
 // They all admit a new reader, but no quorum can confirm its token.
-func withDisagreeingReaders() *memoryMasters {
+func mastersWithSplitReaders() *memoryMasters {
 	m := newMemoryMasters(5)
 	for master := range m.masters {
 		m.deliver(request{Request: transport.Request{
@@ -41,15 +41,20 @@ func withDisagreeingReaders() *memoryMasters {
 
 func TestTryAcquireBacksOffAndGivesUpIfTheReadersTokensKeepDiffering(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := withDisagreeingReaders()
+		m := mastersWithSplitReaders()
 		client := m.client(t, redlock.WithShared(), withSeed())
 
 		took, err := m.timeTryAcquire(t, client)
 
 		requireOnlyError(t, err, redlock.ErrHeld)
-		assert.Len(t, m.requests(transport.OpAcquire), 8)
+		assert.Len(t, m.requests(transport.OpAcquire), 8, "the limit of attempts")
 		assert.Greater(t, took, 300*time.Millisecond)
 	})
+}
+
+// handovers returns the requests, other than releases, that have asked the masters to wake a waiter.
+func (m *memoryMasters) handovers() []request {
+	return slices.DeleteFunc(m.requests(transport.OpLeave), func(r request) bool { return !r.Wake })
 }
 
 // waitAsReader lets a reader with a TTL of 5 s wait for 15 s, in vain. It returns the seconds in which the
@@ -78,15 +83,16 @@ func (m *memoryMasters) waitAsReader(t *testing.T) (withPriority, without []int)
 }
 
 // Priority keeps all new readers out, so a reader takes it only once, and gives it up with its first
-// attempt after one TTL. Its other attempts are at least two seconds apart.
+// attempt after one TTL. Apart from that, a reader that is locked out retries at most every two seconds.
 func TestLockedOutReaderTakesPriorityForOneTTL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := withDisagreeingReaders()
+		m := mastersWithSplitReaders()
 
 		withPriority, without := m.waitAsReader(t)
 
 		assert.Equal(t, []int{0, 0, 0, 0, 0, 11, 15}, without, "one on arrival, four in line, and two after the priority")
 		assert.Equal(t, []int{3, 5, 6}, withPriority)
+		assert.Len(t, m.handovers(), 2, "at the end of the priority, and of the wait")
 		assert.False(t, m.last(transport.OpRelease).Wake, "a waiting reader's rollback would wake the reader itself")
 	})
 }
@@ -125,8 +131,7 @@ func TestReaderThatFailsWithAnotherReadersTicketAsksForAHandover(t *testing.T) {
 		mustRelease(t, writer)
 		synctest.Wait()
 
-		handovers := slices.DeleteFunc(m.requests(transport.OpLeave), func(r request) bool { return !r.Wake })
-		assert.Len(t, handovers, 1)
+		assert.Len(t, m.handovers(), 1)
 	})
 }
 
@@ -159,4 +164,14 @@ func TestExtendSkipsTokensForAMasterThatIsClosedToReaders(t *testing.T) {
 	reopening := m.last(transport.OpRepair)
 	assert.Equal(t, []int{0}, reopening.Masters)
 	assert.Equal(t, m.now().UnixMicro(), reopening.SkipBound())
+}
+
+// No quorum agrees. A token may be a little ahead of the time, but the fifth comes from a wrong clock.
+func TestReaderConfirmsTheLargestPlausibleToken(t *testing.T) {
+	m, client := clientInMemory(t, redlock.WithShared())
+	for master, ahead := range []int64{10, 20, 30, 40, time.Hour.Microseconds()} {
+		m.put(transport.CounterKey("lock"), fmt.Sprint(epoch.UnixMicro()+ahead), master)
+	}
+
+	assert.Equal(t, epoch.UnixMicro()+41, mustAcquire(t, client, "lock").Token())
 }

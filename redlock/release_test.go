@@ -1,7 +1,6 @@
 package redlock_test
 
 import (
-	"context"
 	"runtime"
 	"testing"
 	"testing/synctest"
@@ -17,38 +16,37 @@ import (
 )
 
 // Master 4 misses the requests of one operation until the release has returned. The client retries the
-// release with a delay that doubles from 10 ms to a second.
+// release with a delay that doubles from 100 ms to a second.
 func TestReleaseIsRetriedOnlyWhileAKeyMayRemain(t *testing.T) {
 	tests := map[string]struct {
 		ttl          time.Duration
 		missed       transport.Op
-		later        error   // the fault after the release
-		wantSeconds  float64 // until the last retry
+		later        error // the fault after the release
+		wantRetries  int   // four in the first second, and then one per second
 		wantCleanups int
 	}{
 		"the master recovers": {
 			ttl: time.Hour, missed: transport.OpRelease,
-			wantCleanups: 1,
+			wantRetries: 1, wantCleanups: 1,
 		},
 		"the master turns out to need an operator": {
 			ttl: time.Hour, missed: transport.OpRelease, later: wrongType,
+			wantRetries: 1,
 		},
 		"the master stays silent for two TTLs": {
 			ttl: 10 * time.Second, missed: transport.OpRelease, later: errRequestLost,
-			wantSeconds: 20,
+			wantRetries: 4 + 19,
 		},
 		"the acquire request may arrive for two minutes": {
 			ttl: time.Hour, missed: transport.OpAcquire,
-			wantSeconds: 120, wantCleanups: 1,
+			wantRetries: 4 + 119, wantCleanups: 1,
 		},
 	}
 	for name, test := range tests {
 		t.Run(name, inBubble(func(t *testing.T) {
 			cleanups := 0
 			trace := &redlock.Trace{CleanedUp: func(string, int) { cleanups++ }}
-			m, client := clientInMemory(t, redlock.WithMasterTimeout(10*time.Millisecond), redlock.WithTrace(trace))
-			var lastRequest time.Duration
-			m.before = func(request) { lastRequest = m.clock.Now().Boot }
+			m, client := clientInMemory(t, redlock.WithMasterTimeout(100*time.Millisecond), redlock.WithTrace(trace))
 			m.fault = onlyForOp(test.missed, failOn(errRequestLost, 4))
 
 			mustRelease(t, mustAcquire(t, client, "lock", redlock.WithTTL(test.ttl)))
@@ -57,16 +55,15 @@ func TestReleaseIsRetriedOnlyWhileAKeyMayRemain(t *testing.T) {
 				return m.clock.Now().Boot > 3*time.Minute
 			})
 
-			assert.InDelta(t, test.wantSeconds, lastRequest.Seconds(), 1)
-			assert.InDelta(t, test.wantSeconds, m.releasesOn(4, "lock"), 6, "about one release per second")
+			assert.Equal(t, test.wantRetries, m.releasesOn(4, "lock")-1)
 			assert.Equal(t, test.wantCleanups, cleanups, "traced cleanups")
 			assert.Zero(t, client.MissedReleases(4))
 		}))
 	}
 }
 
-// An outage can fail any number of attempts, so their rollbacks get no exemption from the limit. Once the
-// master has answered them, they are retried only as a precaution, and must not displace a lock's release.
+// An outage can fail any number of attempts, so the client retries only 1,024 rollbacks per master. Once the
+// master has answered them, further retries are only a precaution, and must not displace a lock's release.
 func TestRollbacksAreRetriedWithinTheLimitAndMakeRoomForARelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemoryMasters(3)
@@ -77,13 +74,13 @@ func TestRollbacksAreRetriedWithinTheLimitAndMakeRoomForARelease(t *testing.T) {
 			require.Error(t, errorOf(client.TryAcquire(t.Context(), "other")))
 		}
 		assert.Equal(t, releaseRetryLimit, client.MissedReleases(0))
-		m.setFault(failOn(errRequestLost, 1, 2))
+		m.setFault(failOn(errRequestLost, 1, 2)) // master 0 answers the rollbacks
 		m.advanceInSteps(t, time.Second)
 
-		m.setFault(failOn(errRequestLost, 0))
+		m.setFault(failOn(errRequestLost, 0)) // it misses the release
 		mustRelease(t, l)
 		assert.Equal(t, releaseRetryLimit, client.MissedReleases(0))
-		m.setFault(failOn(errRequestLost, 1, 2))
+		m.setFault(failOn(errRequestLost, 1, 2)) // it answers the retry
 		m.advanceInSteps(t, time.Second)
 		m.assertKeyCount(t, "lock", 0)
 	})
@@ -134,19 +131,7 @@ func TestReleaseIsAnnouncedUnlessItImmediatelyFollowsTheGrant(t *testing.T) {
 	}
 }
 
-// Unlike the handle's own context, a derived one does not check the lock when it is asked.
-func TestReleaseOfAnInnerHandleCancelsItsDerivedContexts(t *testing.T) {
-	_, client := clientInMemory(t, redlock.WithReentrant())
-	inner := mustTryAcquire(t, mustAcquire(t, client, "lock").Context(), client, "lock")
-	work, cancel := context.WithCancel(inner.Context())
-	defer cancel()
-
-	mustRelease(t, inner)
-
-	assert.ErrorIs(t, context.Cause(work), redlock.ErrReleased)
-}
-
-// The release first reads the clock when it has found no other handle, and the lease is still valid.
+// The clock calls TryAcquire in the middle of Release, before Release has invalidated the lease.
 func TestAcquireDoesNotReenterALockWhoseReleaseHasBegun(t *testing.T) {
 	m := newMemoryMasters(5)
 	hooked := &hookedClock{Virtual: m.clock}
@@ -170,27 +155,26 @@ func TestAcquireDoesNotReenterALockWhoseReleaseHasBegun(t *testing.T) {
 func TestLockThatIsOverLeavesNoTimer(t *testing.T) {
 	tests := map[string]func(*testing.T, *memoryMasters, *redlock.Lock){
 		"released": func(t *testing.T, _ *memoryMasters, l *redlock.Lock) { mustRelease(t, l) },
-		"lost": func(_ *testing.T, m *memoryMasters, _ *redlock.Lock) {
+		"lost a minute ago": func(_ *testing.T, m *memoryMasters, _ *redlock.Lock) {
 			m.putOnAll("lock", "rival")
 			m.clock.Advance(time.Minute)
 		},
 	}
 	for name, end := range tests {
-		t.Run(name, func(t *testing.T) {
+		t.Run(name, inBubble(func(t *testing.T) {
 			m, client := clientInMemory(t, redlock.WithShared(), redlock.WithAutoExtend(redlock.NoLimit))
 			m.fault = failOn(errRequestLost, 4)
 			l := mustAcquire(t, client, "lock")
 			kept := weak.Make(l)
 
 			end(t, m, l)
-			m.mu.Lock()
+			synctest.Wait()
 			clear(m.records) // the test's own pointers into the lock
 			m.sent = nil
-			m.mu.Unlock()
 			runtime.GC()
 
 			assert.Nil(t, kept.Value())
-		})
+		}))
 	}
 }
 
@@ -211,6 +195,6 @@ func TestReleaseThatYieldsToAnOldVersionIsFollowedByAHandover(t *testing.T) {
 		took, err := m.measure(t, time.Millisecond, func() error { return (<-waiter).err })
 
 		require.NoError(t, err)
-		assert.Equal(t, 5*time.Millisecond, took)
+		assert.Equal(t, 5*time.Millisecond, took, "the shortest gap")
 	})
 }

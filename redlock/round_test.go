@@ -91,7 +91,7 @@ func TestTryAcquireWaitsForSlowMastersOnlyIfItNeedsThem(t *testing.T) {
 		"the fast masters give a reader different tokens": {
 			opts:     []redlock.Option{redlock.WithShared()},
 			prepare:  raiseOneCounter,
-			wantTime: 5 * time.Millisecond,
+			wantTime: 5 * time.Millisecond, // the shortest wait for slow masters
 		},
 		// The confirmation is queued behind the first request, so it needs more than one master timeout.
 		"a fast master does not confirm the token": {
@@ -106,7 +106,7 @@ func TestTryAcquireWaitsForSlowMastersOnlyIfItNeedsThem(t *testing.T) {
 		t.Run(name, inBubble(func(t *testing.T) {
 			m, client := clientInMemory(t, test.opts...)
 			m.delays = []time.Duration{0, 0, 0, slow, slow}
-			mustAcquire(t, client, "measures the round trips")
+			mustAcquire(t, client, "another lock") // the client measures the round trips
 			m.clock.Advance(time.Second)
 			test.prepare(m)
 
@@ -121,7 +121,7 @@ func TestTryAcquireWaitsForSlowMastersOnlyIfItNeedsThem(t *testing.T) {
 func TestSlowCallbackDoesNotUseUpTheTimeoutOfAConfirmationOrRelease(t *testing.T) {
 	for _, kind := range []redlock.Option{redlock.WithExclusive(), redlock.WithShared()} {
 		synctest.Test(t, func(t *testing.T) {
-			m, client := withOneCounterAhead(t, kind)
+			m, client := mastersWithOneCounterAhead(t, kind)
 			m.fault = failOn(errRequestLost, 3, 4)
 			m.delayAll(10 * time.Millisecond)
 			trace := &redlock.Trace{RoundStarted: func(op redlock.Op, _ string) {

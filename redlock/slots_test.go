@@ -54,11 +54,12 @@ func TestAttemptIgnoresALateQuorumForAnotherSlot(t *testing.T) {
 		deliverLateReplies := sync.OnceFunc(func() { m.clock.Advance(late) })
 		trace := &redlock.Trace{MasterAnswered: func(redlock.Op, string, int, time.Duration, error) { deliverLateReplies() }}
 
-		m.timeTryAcquire(t, m.client(t, redlock.WithSlots(2), redlock.WithTrace(trace)))
+		_, err := m.timeTryAcquire(t, m.client(t, redlock.WithSlots(2), redlock.WithTrace(trace)))
 
+		require.NoError(t, err, "a second attempt gets slot 1")
 		rollbacks := m.requests(transport.OpRelease)
 		require.NotEmpty(t, rollbacks)
-		assert.Equal(t, m.requests(transport.OpAcquire)[0].Value, rollbacks[0].Value)
+		assert.Equal(t, m.requests(transport.OpAcquire)[0].Value, rollbacks[0].Value, "the first attempt is rolled back")
 	})
 }
 
@@ -128,9 +129,9 @@ func TestAcquireOvertakesAWaiterForASlotOnlyIfItHasNoTimeToQueue(t *testing.T) {
 		synctest.Wait()
 		m.deleteOnAll("lock")
 
-		patient := acquireAsync(t.Context(), client.Acquire, "lock")
+		queued := acquireAsync(t.Context(), client.Acquire, "lock")
 		synctest.Wait()
-		assert.Empty(t, patient)
+		assert.Empty(t, queued)
 
 		mustAcquire(t, client, "lock", redlock.WithMaxWait(time.Millisecond))
 	})

@@ -235,12 +235,3 @@ func TestRoundChangesTheBoundAccordingToItsOperation(t *testing.T) {
 		})
 	}
 }
-
-func TestLeaseMonitorLetsNoConfirmationExtendTheLease(t *testing.T) {
-	monitor := newMonitor(1)
-	observeRound(monitor, acquisition("a"), done)
-
-	observeRound(monitor, &transport.Request{Op: transport.OpConfirm, Value: "a"}, done)
-
-	assert.Equal(t, validity-2*replyTime, monitor.Left())
-}

@@ -285,7 +285,7 @@ func TestGuardUsesABoundedSetOfStatements(t *testing.T) {
 	}
 }
 
-func TestGuardSuggestsCreatingTheTableOnlyIfItIsMissing(t *testing.T) {
+func TestGuardSuggestsCreatingTheTableOnlyIfItIsMissingOrWrong(t *testing.T) {
 	tests := []struct {
 		name    string
 		table   fence.Table
