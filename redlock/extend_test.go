@@ -465,7 +465,7 @@ func TestExtendReturnsWhenTheClientIsClosed(t *testing.T) {
 		took, err := m.measure(t, 10*time.Millisecond, func() error { return l.Extend(t.Context()) })
 
 		requireOnlyError(t, err, redlock.ErrNoQuorum) // the last failure
-		assert.IsType(t, new(redlock.QuorumError), err)
+		assert.Regexp(t, `^redlock: extend "lock": no quorum`, err.Error())
 		assert.Equal(t, 2*time.Second, took)
 	})
 }

@@ -96,8 +96,7 @@ func TestAcquireThatIsCanceledAtItsGrantLeavesNoHold(t *testing.T) {
 
 func TestLeadWaitsForAnOperatorToAllowItsHold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		logNothing := redlock.WithTrace(&redlock.Trace{LeadFailed: func(string, error) {}})
-		m, client := clientInMemory(t, redlock.WithMinHold(longHold), logNothing)
+		m, client := clientInMemory(t, redlock.WithMinHold(longHold))
 		m.fault = onlyForOp(transport.OpExtend, failOn(serverError("NOPERM this user has no permissions"), 0, 1, 2))
 		terms := make(chan struct{}, 1)
 		go client.Lead(t.Context(), "lock", func(ctx context.Context, _ *redlock.Lock) error {
