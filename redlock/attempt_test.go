@@ -51,7 +51,7 @@ func TestTryAcquireFailsUnlessAQuorumConfirmsItsTokenInTime(t *testing.T) {
 			m, client := mastersWithOneCounterAhead(t)
 			m.before = beforeOp(transport.OpConfirm, func() { test.injectFault(m) })
 
-			err := m.advanceDuringCall(t, time.Millisecond, func() error { return errorOf(client.TryAcquire(t.Context(), "lock")) })
+			_, err := m.timeTryAcquire(t, client)
 
 			requireOnlyError(t, err, test.want)
 			assert.Len(t, m.requests(transport.OpConfirm), 1)
@@ -67,7 +67,7 @@ func TestTryAcquireRetriesIfFailedMastersPreventedTheConfirmation(t *testing.T) 
 		m.fault = failOn(errRequestLost, 3, 4)
 		m.before = beforeOp(transport.OpConfirm, sync.OnceFunc(func() { m.deleteKey("lock", 2) }))
 
-		err := m.advanceDuringCall(t, time.Millisecond, func() error { return errorOf(client.TryAcquire(t.Context(), "lock")) })
+		_, err := m.timeTryAcquire(t, client)
 
 		require.NoError(t, err)
 		assert.Len(t, m.requests(transport.OpAcquire), 2)

@@ -25,6 +25,16 @@ func mysqlPlainRead(token redlock.Token) step {
 	}
 }
 
+// mysqlLockingRead is a SELECT FOR UPDATE that finds one row with this token and these other columns.
+func mysqlLockingRead(columns string, token redlock.Token, others ...driver.Value) step {
+	const from = " FROM stock WHERE id = ? FOR UPDATE"
+	return step{
+		statement: "SELECT (SELECT count(*)" + from + "), " + columns + from,
+		args:      values{"k", "k"},
+		rows:      []values{append(values{int64(1), token}, others...)},
+	}
+}
+
 // raiseMySQLToken is the UPDATE that raises the row's token to ourToken.
 var raiseMySQLToken = step{
 	statement: "UPDATE stock SET token = ? WHERE id = ? AND token < ?",
@@ -43,14 +53,7 @@ func TestMySQLReadsOnlyARowThatHasItsToken(t *testing.T) {
 	getForUpdate := func(tx *sql.Tx) error {
 		return mysqlStock.GetForUpdate(t.Context(), tx, "k", ourToken, new(string))
 	}
-	lockingRead := func(token redlock.Token) step {
-		return step{
-			statement: "SELECT (SELECT count(*) FROM stock WHERE id = ? FOR UPDATE), token, n" +
-				" FROM stock WHERE id = ? FOR UPDATE",
-			args: values{"k", "k"},
-			rows: []values{{int64(1), token, "7"}},
-		}
-	}
+	lockingRead := func(token redlock.Token) step { return mysqlLockingRead("token, n", token, "7") }
 
 	t.Run("Get locks the row only to raise its token", func(t *testing.T) {
 		err := runScript(t, get, mysqlPlainRead(ourToken))
@@ -114,14 +117,7 @@ func TestMySQLReadsOnlyARowThatHasItsToken(t *testing.T) {
 
 func TestMySQLWritesOnlyARowThatHasItsToken(t *testing.T) {
 	set := func(tx *sql.Tx) error { return mysqlStock.Set(t.Context(), tx, "k", ourToken, "8") }
-	lockingRead := func(token redlock.Token) step {
-		return step{
-			statement: "SELECT (SELECT count(*) FROM stock WHERE id = ? FOR UPDATE), token" +
-				" FROM stock WHERE id = ? FOR UPDATE",
-			args: values{"k", "k"},
-			rows: []values{{int64(1), token}},
-		}
-	}
+	lockingRead := func(token redlock.Token) step { return mysqlLockingRead("token", token) }
 	updateNoRow := step{
 		statement: "UPDATE stock SET n = ? WHERE id = ? AND token = ?",
 		args:      values{"8", "k", int64(ourToken)},
@@ -163,15 +159,7 @@ func TestMySQLWritesOnlyARowThatHasItsToken(t *testing.T) {
 }
 
 func TestMySQLKeepsSeveralColumnsInOrder(t *testing.T) {
-	const from = " FROM stock WHERE id = ? FOR UPDATE"
 	stock := fence.MySQL{Table: "stock", Key: "id", Mark: "token", Columns: []string{"n", "price"}}
-	lockingRead := func(columns string, found ...driver.Value) step {
-		return step{
-			statement: "SELECT (SELECT count(*)" + from + "), " + columns + from,
-			args:      values{"k", "k"},
-			rows:      []values{append(values{int64(1), int64(ourToken)}, found...)},
-		}
-	}
 	update := step{
 		statement: "UPDATE stock SET n = ?, price = ? WHERE id = ? AND token = ?",
 		args:      values{"7", "1.50", "k", int64(ourToken)},
@@ -183,7 +171,8 @@ func TestMySQLKeepsSeveralColumnsInOrder(t *testing.T) {
 		return stock.Set(t.Context(), tx, "k", ourToken, n, price)
 	}
 
-	err := runScript(t, writeBack, lockingRead("token, n, price", "7", "1.50"), lockingRead("token"), update)
+	err := runScript(t, writeBack,
+		mysqlLockingRead("token, n, price", ourToken, "7", "1.50"), mysqlLockingRead("token", ourToken), update)
 
 	assert.NoError(t, err)
 }
