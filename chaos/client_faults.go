@@ -31,7 +31,8 @@ func (c *Client) recordResume() {
 	c.record(Event{Kind: Ended, Fault: FaultPause, FaultName: "pause", Text: "resumes (SIGCONT)"})
 }
 
-// Suspend suspends the client's machine for d.
+// Suspend suspends the client's machine for d, which only its wall clock counts. A lock program is
+// merely paused, because the harness cannot stop its monotonic clock.
 func (c *Client) Suspend(d time.Duration) {
 	c.fault(began(FaultPause, "suspend"), "its machine is suspended", noProof)
 	what := fmt.Sprintf("its machine wakes up after %v", d)

@@ -55,6 +55,12 @@ func beforeExtension(s *chaos.Script) (one, two *chaos.Client) {
 	two.Acquire()
 	two.Extend()
 	two.Leave()
+	// A built-in client is paused before it checks its lease, so it would not send a late extension
+	// at all. A lock program has already sent its request, which the network holds back.
+	if isProgram := s.Extends(); !isProgram {
+		one.SetClockRate(0.25)
+		s.Note("client 1 will still consider its lease valid, so only the masters can refuse its extension")
+	}
 	one.Acquire()
 	one.Read()
 	s.Wait(s.TTL * 2 / 3)

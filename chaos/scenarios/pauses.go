@@ -85,9 +85,9 @@ var suspend = chaos.Scenario{
 		one.Acquire()
 		one.Read()
 		one.Suspend(2 * s.TTL)
-		one.LeaveWhenLost(5 * s.TTL)
-		one.WriteIfHeld()
+		one.LeaveWhenLost(s.TTL / 4) // a lock that ignored the suspend has most of its lease left
 		work(two)
+		one.WriteIfHeld()
 		one.Leave()
 	},
 }

@@ -84,19 +84,25 @@ var sameLockTwoGrants = chaos.Scenario{
 
 	StepsMasterClock: true,
 	Play: func(s *chaos.Script) {
+		majority, minority := s.Majority(), s.Minority()
+		s.Require(len(minority) > 0, "the lock has no master to spare")
+		if !s.Running() {
+			return
+		}
 		one, two := s.Client(1), s.Client(2)
+		onlyOne, onlyTwo := majority[len(majority)-1], minority[0] // C and D of five masters
 
-		// Client 1 sees differing counters. It takes its token from C and must confirm it on A and
-		// B.
-		s.SetCounter(farAhead, "C", "D")
-		one.Partition("D", "E")
+		// Client 1 sees differing counters. It takes its token from the master that only it
+		// reaches, and must confirm it on the others.
+		s.SetCounter(farAhead, onlyOne, onlyTwo)
+		one.Partition(minority...)
 		one.StopInAcquire(chaos.BeforeConfirm)
-		for _, master := range []string{"A", "B", "C"} {
+		for _, master := range majority {
 			s.StepClock(master, 2*s.TTL)
 		}
 
-		// Client 2 gets the same token from D.
-		two.Partition("C", "E")
+		// Client 2 gets the same token from the master that only it reaches.
+		two.Partition(append([]string{onlyOne}, minority[1:]...)...)
 		two.Acquire()
 		two.Read()
 		one.Continue()

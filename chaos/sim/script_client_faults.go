@@ -38,13 +38,17 @@ func (c *scriptClient) Continue() (*chaos.Grant, error) {
 	return t.grant, err
 }
 
-// Suspend simply pauses the client for d, because the simulated clocks keep running while a machine
-// is suspended.
+// Suspend pauses the client for d. Only its wall clock counts that time, as on a system that has
+// no boot-time clock.
 func (c *scriptClient) Suspend(d time.Duration) (string, error) {
 	if _, err := c.Stop(); err != nil {
 		return "", err
 	}
+	before := c.clock.elapsed()
 	c.backend.Wait(d)
+	suspended := c.clock.elapsed() - before
+	c.clock.boot -= suspended
+	c.clock.offset += suspended
 	c.world.kernel.resumeHost(&c.host)
 	return "", nil
 }

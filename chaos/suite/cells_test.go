@@ -82,3 +82,17 @@ func TestStartOrderMixesAllRunsUnlessTheirEventsArePrinted(t *testing.T) {
 	assert.NotEqual(t, inOrder, quiet)
 	assert.Equal(t, withoutLease, quiet[0], "a lock without a lease takes longest, so it must start first")
 }
+
+func TestSuspendIsNotPossibleForALockProgram(t *testing.T) {
+	locks, err := parseLocks([]string{"mine=./lock"})
+	require.NoError(t, err)
+	sel := selection{Options: Options{Scenario: "suspend", Scheme: "mine"}, external: locks}
+	runs, err := sel.cells()
+	require.NoError(t, err)
+
+	result, _, err := runIfPossible(t.Context(), runs[0], nil)
+
+	require.NoError(t, err)
+	assert.Equal(t, chaos.Inconclusive, result.Verdict.Outcome)
+	assert.Equal(t, chaos.Inconclusive, sel.expected(runs[0], result.Err), "the exit status must be 0")
+}

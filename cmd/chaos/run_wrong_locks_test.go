@@ -7,7 +7,12 @@
 package main
 
 import (
+	"slices"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/quorumlock/quorumlock/chaos/scenarios/rules"
 )
 
 // wrongLocks lists locks with a bug, the scenario that catches each, and a part of the advice that it must print.
@@ -220,4 +225,12 @@ func TestRunDiagnosesEachBuggyLock(t *testing.T) {
 	const parallelism = 8
 
 	assertVerdicts(t, parallelism, unexpected, wrongLocks)
+}
+
+func TestEveryRuleCatchesAWrongLock(t *testing.T) {
+	for _, rule := range rules.All() {
+		isCaught := func(c lockCase) bool { return c.scenario == rule.Name }
+
+		assert.True(t, slices.ContainsFunc(wrongLocks, isCaught), "wrongLocks needs a lock that fails %s", rule.Name)
+	}
 }

@@ -51,6 +51,31 @@ func (p *process) setClockRate(rate float64) reply {
 	return reply{Proof: fmt.Sprintf("in %.1f ms, the clock advanced by %.1f ms", machine.Seconds()*1e3, own.Seconds()*1e3)}
 }
 
+// A suspension holds the clock readings at the start of a suspend.
+type suspension struct{ machine, own time.Duration }
+
+// suspendClock stops the client's clocks until resumeClock is called.
+func (p *process) suspendClock() reply {
+	const standstill = 1e-9 // a rate must be positive
+	err := p.clock.SetRate(standstill)
+	p.suspended.machine, p.suspended.own = p.readClocks()
+	return reply{}.withError(err)
+}
+
+// resumeClock restarts the client's clocks, and lets only the wall clock catch up.
+func (p *process) resumeClock() reply {
+	machine, own := p.readClocks()
+	passed := machine - p.suspended.machine
+	counted := (own - p.suspended.own).Round(time.Millisecond)
+	if counted > 0 {
+		return failed(masters.NoEffect("the client's monotonic clock advanced by %v", counted))
+	}
+	err := p.clock.SetRate(p.clockRate)
+	p.clock.Step(time.Duration(float64(passed) * p.clockRate))
+	proof := fmt.Sprintf("emulated by SIGSTOP; its monotonic clock stood still for %v", passed.Round(time.Millisecond))
+	return reply{Proof: proof}.withError(err)
+}
+
 // readClocks reads the machine's and the client's clocks as close together as possible, retrying if
 // the process was interrupted between the readings.
 func (p *process) readClocks() (machine, own time.Duration) {

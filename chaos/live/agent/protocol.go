@@ -51,6 +51,8 @@ const (
 	doRelease      action = "release"
 	doStepClock    action = "step clock"
 	doSetClockRate action = "set clock rate"
+	doSuspendClock action = "suspend clock"
+	doResumeClock  action = "resume clock"
 	doBenchmark    action = "benchmark"
 
 	doStartWorkload   action = "start workload"
