@@ -29,6 +29,7 @@ type Client struct {
 	// The client's faults that can explain an error; see evidence.go.
 	losesReply bool // between LoseReply and ExpectLostReply
 	isolated   bool // on the old master's side of Script.Isolate
+	stranded   bool // isolated with a master that was down at the failover
 	isDistant  bool // the script has added latency
 
 	// contradiction is non-nil if the result of the last extension disagreed with the remaining
@@ -63,14 +64,15 @@ func (c *Client) TryAcquire() { c.TryAcquireFor(0) }
 //
 // A lock program may report an error as a refusal, or a refusal as an error, so its keys decide. If
 // they show a free lock, the program tries for at least a quarter of a lease. Otherwise any failure
-// counts as a refusal.
+// counts as a refusal, once the program has had a chance to reconnect.
 func (c *Client) TryAcquireFor(timeout time.Duration) {
 	s := c.script
 	if !s.Running() {
 		return
 	}
 	if c.faultsExplainError() || s.program && !c.reachesFreeQuorum() {
-		c.acquire(timeout, func(*Grant) error { return nil })
+		request := func() (*Grant, error) { return c.requestHeldLock(timeout) }
+		c.acquireWith(request, timeout, func(*Grant) error { return nil })
 		return
 	}
 	if s.program {

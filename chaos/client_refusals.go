@@ -6,7 +6,7 @@ import (
 )
 
 // External lock programs need not distinguish a held lock from failed masters, so the steps in this
-// file accept any kind of refusal from them.
+// file accept any kind of refusal from them, once they have had a chance to reconnect.
 
 // ExpectHeld makes a single attempt. The step fails unless the attempt is refused because another
 // client holds the lock. If the lock is granted during another client's lease, the run breaks
@@ -55,7 +55,8 @@ func (s *Script) lacksQuorum() bool {
 // expectRefusal makes a single attempt and passes the result to then. A grant during another
 // client's lease does not fail the step; it stops the script and breaks the run.
 func (c *Client) expectRefusal(then func(*Grant) error) {
-	c.acquire(0, func(grant *Grant) error {
+	request := func() (*Grant, error) { return c.requestHeldLock(0) }
+	c.acquireWith(request, 0, func(grant *Grant) error {
 		holder := c.script.holderAt(grant.At, c)
 		if !grant.Granted || holder == nil {
 			return then(grant)

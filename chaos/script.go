@@ -34,7 +34,8 @@ type Script struct {
 	sawLease        bool // the lock is a program, and a master did not look free after a grant
 
 	// The faults that can explain an error; see evidence.go.
-	partitioned       map[link]bool   // see Client.Partition and Isolate
+	partitioned       map[link]bool   // see Client.Partition
+	masterIsolated    bool            // between Isolate and AwaitFailover
 	down              map[string]bool // masters that are dead or hung
 	failsWrites       map[string]bool // see FailWrites
 	hadFault          map[string]bool // masters that have had any fault

@@ -1,9 +1,6 @@
 package chaos
 
-import (
-	"slices"
-	"strings"
-)
+import "strings"
 
 // A BackendGroup controls a [Backend]'s [Sentinel] group. The group's current master is the
 // backend's master A.
@@ -26,14 +23,11 @@ func (s *Script) Isolate(with ...*Client) {
 	var names []string
 	var clients []BackendClient
 	for _, c := range with {
+		c.isolated = true
 		names = append(names, c.name)
 		clients = append(clients, c.backend)
 	}
-	for _, c := range s.clients {
-		if c.isolated = slices.Contains(with, c); !c.isolated {
-			s.partitioned[link{c, "A"}] = true
-		}
-	}
+	s.masterIsolated = true
 	what := "is partitioned from its replicas, the Sentinels, and all clients but " + strings.Join(names, ", ")
 	s.onGroup(began(FaultPartition, "isolate"), what, func(g BackendGroup) (string, error) { return g.Isolate(clients) })
 }
@@ -43,9 +37,9 @@ func (s *Script) AwaitFailover() {
 	s.onGroup(began(FaultDataLoss, "forget"), "is replaced by a replica", BackendGroup.AwaitFailover)
 	// A is now another server, so the old master's faults affect only the clients on its side.
 	for _, c := range s.clients {
-		toMaster := link{c, "A"}
-		s.partitioned[toMaster] = c.isolated && (s.partitioned[toMaster] || s.down["A"])
+		c.stranded = c.stranded || c.isolated && s.down["A"]
 	}
+	s.masterIsolated = false
 	s.down["A"] = false
 }
 

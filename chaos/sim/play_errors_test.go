@@ -94,6 +94,36 @@ func TestPlayLetsAProgramReconnectAfterAFailover(t *testing.T) {
 	}
 }
 
+// The lock steals the key, but only once it has reconnected.
+func TestStepsLetAProgramReconnectToAHeldLock(t *testing.T) {
+	failures := []failure{
+		{after: 1, attempts: 1, err: errReset},
+		{after: 1, attempts: 3, err: errReset},
+		{after: 1, attempts: 1, err: redlock.ErrHeld},
+	}
+	lock := schemeNamed(t, "single")
+	lock.Program = "lock"
+	holder, thief := lock.Open, schemeNamed(t, "no-lock").Open
+	lock.Open = func(env chaos.Env) (chaos.Locker, error) {
+		if env.Client == "1" {
+			return holder(env)
+		}
+		return thief(env)
+	}
+	for _, step := range []func(*chaos.Client){(*chaos.Client).TryAcquire, (*chaos.Client).ExpectHeld} {
+		scenario := chaos.Scenario{TTL: time.Second, Durable: true, Play: func(s *chaos.Script) {
+			s.Client(1).Acquire()
+			s.Restart("A")
+			step(s.Client(2))
+		}}
+		for _, f := range failures {
+			history, verdict, _ := Play(scenario, failing(lock, f), chaos.NoGuard, nil)
+
+			assert.Equal(t, chaos.Breaks, verdict.Outcome, "%+v\n%v", f, history)
+		}
+	}
+}
+
 func TestTryAcquireAcceptsAnErrorOnlyIfTheFaultsExplainIt(t *testing.T) {
 	type script = *chaos.Script
 	tests := []struct {
@@ -127,6 +157,16 @@ func TestTryAcquireAcceptsAnErrorOnlyIfTheFaultsExplainIt(t *testing.T) {
 		{name: "a lost reply", lock: "single", explained: true, faults: func(s script) { s.Client(1).LoseReply("A") }},
 		{name: "latency", lock: "single", explained: true, faults: func(s script) { s.Client(1).SetDistance(time.Second, "A") }},
 		{name: "an isolated master", lock: "single", sentinel: &chaos.Sentinel{}, explained: true, faults: func(s script) { s.Isolate() }},
+		{name: "an isolation, which Heal does not end", lock: "single", sentinel: &chaos.Sentinel{}, explained: true, faults: func(s script) {
+			s.Client(1).Partition("A")
+			s.Isolate()
+			s.Client(1).Heal("A")
+		}},
+		{name: "a partition that outlasts a failover", lock: "single", sentinel: &chaos.Sentinel{}, explained: true, faults: func(s script) {
+			s.Client(1).Partition("A")
+			s.Kill("A")
+			s.AwaitFailover()
+		}},
 		{name: "lagging replicas", lock: "single", sentinel: &chaos.Sentinel{Lag: time.Second, Wait: time.Millisecond}, explained: true, faults: func(script) {}},
 		{name: "a failover on the other side", lock: "single", sentinel: &chaos.Sentinel{}, explained: true, faults: func(s script) {
 			s.Isolate(s.Client(1))
@@ -142,9 +182,8 @@ func TestTryAcquireAcceptsAnErrorOnlyIfTheFaultsExplainIt(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			scenario := chaos.Scenario{TTL: time.Second, Sentinel: tt.sentinel, Play: func(s script) {
-				one := s.Client(1)
 				tt.faults(s)
-				one.TryAcquire()
+				s.Client(1).TryAcquire() // unless a fault has named the client, it starts only now
 			}}
 			lock := failing(schemeNamed(t, tt.lock), failure{attempts: 1, err: errReset})
 
