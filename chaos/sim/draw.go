@@ -31,7 +31,7 @@ func (c Cell) draw(source randSource) Plan {
 	if all := chaos.Workloads(); p.Workload == "" {
 		p.Workload = all[source.IntN(len(all))]
 	}
-	b := &planBuilder{source, c.Scheme.Masters, c.Scheme.Quorum(), &p}
+	b := &planBuilder{source, c.Scheme.Base(), c.Scheme.Masters, c.Scheme.Quorum(), &p}
 	p.Work = b.work(c.Scheme)
 	c.Fault.Draw(b)
 	if len(p.Faults) > 0 && !c.Fault.Progress && source.IntN(4) == 0 {
@@ -49,6 +49,7 @@ type randSource interface {
 // A planBuilder adds random faults to a plan.
 type planBuilder struct {
 	randSource
+	lock            string // the scheme's base name
 	masters, quorum int
 	plan            *Plan
 }
@@ -160,9 +161,17 @@ func (b *planBuilder) spread(most time.Duration) time.Duration {
 	return b.upTo(most >> halvings)
 }
 
-// maybePartition calls partitionClients in half of the plans.
+// maybePartition calls partitionIfHarmless in half of the plans.
 func (b *planBuilder) maybePartition() {
 	if b.IntN(2) == 0 {
+		b.partitionIfHarmless()
+	}
+}
+
+// partitionIfHarmless calls partitionClients to prepare for another fault. It spares redlock-naive,
+// which a partition alone breaks (see [lostPackets]), because the other fault would get the blame.
+func (b *planBuilder) partitionIfHarmless() {
+	if b.lock != "redlock-naive" {
 		b.partitionClients()
 	}
 }

@@ -135,7 +135,10 @@ func (w *World) inject(c *client, index int, before string) {
 		// A fault scheduled by time also counts if a client has yet to request the lock. The clock
 		// skew at the start of a run does not.
 		mayMeetLater := i.At > 0 && !other.done && !i.setsClientClock()
-		w.faultApplied = w.faultApplied || other.inside || other.asking || mayMeetLater
+		if other.inside || other.asking || mayMeetLater {
+			w.faultApplied = true
+			w.mainFaultApplied = w.mainFaultApplied || i.isMainFault()
+		}
 	}
 	e := chaos.Event{Actor: c.name, Kind: chaos.Began, Fault: kind.kind, FaultName: kind.name, Amount: i.Amount}
 	if i.Master == "" {

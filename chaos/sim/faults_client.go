@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
@@ -92,10 +93,41 @@ var clientDrift = Fault{
 	Name: "client-drift", About: "a client's clocks run slow by up to 1 %, and its work takes almost a full lease",
 	Uses: []injection{slows},
 	Draw: func(b *planBuilder) {
-		// Leave enough of the lease to write and release.
-		b.plan.Work = TTL*19/20 - time.Duration(b.IntN(20))*time.Millisecond
-		b.add("slow", "", b.upTo(TTL/100))
+		b.plan.Work = b.longestWork()
+		if b.IntN(2) == 0 {
+			// With less work, even a lock that has a drift allowance reaches its write.
+			b.plan.Work -= b.upTo(TTL / 20)
+			b.add("slow", "", b.upTo(TTL/100))
+			return
+		}
+		// A break needs a waiter to ask just as a lease expires, so every lease should be at risk.
+		for client := 1; client <= b.plan.Clients; client++ {
+			slow := Injection{Client: strconv.Itoa(client), Step: 1, Fault: "slow", Amount: TTL / 100}
+			b.plan.Faults = append(b.plan.Faults, slow)
+		}
 	},
+}
+
+// longestWork returns the most work that is safe while the clocks are right. More work would break
+// a lock without any drift, and 4 ms less would hide a drift of 1%.
+func (b *planBuilder) longestWork() time.Duration {
+	const fast, slow = latency, latency + jitter // one packet
+
+	// The grant, the read and the write take five packets, and the next holder's grant takes one.
+	work := TTL - 5*slow + fast
+	if b.plan.Guard != chaos.NoGuard {
+		// An overlap does not count, so the write only has to arrive before the next holder's read.
+		work = TTL - 4*slow + 2*fast
+	}
+	switch b.lock {
+	case "blind-del", "setnx-expire": // their DEL must arrive within the lease
+		return TTL - 6*slow
+	case "get-then-del": // likewise, after a GET
+		return TTL - 8*slow
+	case "redlock-naive": // it asks the masters in turn, so its timing varies more
+		return work - jitter
+	}
+	return work
 }
 
 var slows = injection{

@@ -10,7 +10,7 @@ var lostMemoryAndClock = Fault{
 	About: "a master whose clock was ahead loses data, so a token can repeat or be smaller than an earlier one",
 	Uses:  []injection{cuts, stepsMasterClock, restartsEmpty, losesPower},
 	Draw: func(b *planBuilder) {
-		b.partitionClients()
+		b.partitionIfHarmless()
 		master := b.sharedMaster()
 		wrongClock := func(ahead time.Duration) (correction Injection) {
 			jump := Injection{Client: "1", Step: 1, Fault: "clock", Master: master, Amount: ahead}

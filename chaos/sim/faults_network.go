@@ -64,9 +64,13 @@ var delaysReply = injection{
 }
 
 var lostPackets = Fault{
-	Name: "lost-packets", About: "requests and replies are lost",
-	Uses: []injection{losesRequest, losesReply},
+	Name: "lost-packets", About: "requests and replies are lost, or each client is partitioned from a minority of the masters",
+	Uses: []injection{losesRequest, losesReply, cuts},
 	Draw: func(b *planBuilder) {
+		if hasMinority := b.masters > b.quorum; hasMinority && b.IntN(4) == 0 {
+			b.partitionClients()
+			return
+		}
 		for range 1 + b.IntN(3) {
 			b.add([]string{"lose-request", "lose-reply"}[b.IntN(2)], b.master(), 0)
 		}
@@ -95,7 +99,7 @@ var losesReply = injection{
 	},
 }
 
-// cuts permanently partitions a client from a master. The master faults use it; see
+// cuts permanently partitions a client from a master. The master faults use it too; see
 // [planBuilder.maybePartition].
 var cuts = injection{
 	name:     "cut",

@@ -160,7 +160,7 @@ func (c Cell) searchAll(ctx context.Context, b Budget, progress *Progress) Findi
 		b.Simplify /= 10
 	}
 	if c.Expected == chaos.Breaks {
-		schedules = 100 * b.Schedules // the rarest break takes about 1,500 schedules
+		schedules = 100 * b.Schedules // the rarest break takes about 3,000 schedules
 	}
 	if c.Fault.Progress {
 		schedules = c.progressSchedules(b)

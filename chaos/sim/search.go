@@ -31,14 +31,24 @@ func (c Cell) Search(first, stride uint64, n int) (f Finding) {
 	var r Runner
 	defer r.Close()
 	for i := uint64(0); i < uint64(n) && f.severity < damage; i++ {
-		plan := c.Draw(first + i*stride)
-		f.add(r.Run(c.Scheme, plan, nil).finding(plan))
+		f.add(r.try(c.Scheme, c.Draw(first+i*stride)))
 	}
 	if f.Worst != nil {
 		short := r.shrink(c.Scheme, *f.Worst, f.severity)
 		f.Worst = &short
 	}
 	return f
+}
+
+// try runs one plan of a search. A run that holds does not count if it met only the partition that
+// accompanies its fault.
+func (r *Runner) try(scheme chaos.Scheme, plan Plan) Finding {
+	w, outcome := r.run(scheme, plan, nil)
+	missedFault := !w.mainFaultApplied && slices.ContainsFunc(plan.Faults, Injection.isMainFault)
+	if missedFault && outcome.Verdict.Outcome == chaos.Holds {
+		outcome.Verdict.Outcome = chaos.Inconclusive
+	}
+	return outcome.finding(plan)
 }
 
 // simplify searches n seeds for a break that is at least as severe as f.Worst but needs fewer
