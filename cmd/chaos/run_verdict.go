@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/quorumlock/quorumlock/chaos"
@@ -33,6 +34,9 @@ func endWithVerdict(w io.Writer, lockFlags []string, results report.Results, err
 		// The user's locks are listed after the peers.
 		for _, lock := range results.Locks[len(results.Locks)-own:] {
 			verdicts = append(verdicts, verdictOn(lock.Name, results.Cells, stopped))
+			if err == nil && !hasRun(lock.Name, results.Cells) {
+				err = status(inconclusive)
+			}
 		}
 	case stopped:
 		verdicts = []string{"NO VERDICT: the run stopped before your lock was tested."}
@@ -72,10 +76,18 @@ func verdictOn(lock string, cells []report.Cell, stopped bool) string {
 		return fmt.Sprintf("NO VERDICT: the run stopped before lock %s was fully tested.", lock)
 	case len(undecided) > 0:
 		return fmt.Sprintf("NO VERDICT: lock %s was inconclusive in %s.", lock, nameOrCount(undecided))
+	case !hasRun(lock, cells):
+		return fmt.Sprintf("NO VERDICT: the selected scenario, scheme and guard leave nothing to run for lock %s. "+
+			"For example, the guards writes and fencing need a lock with tokens.", lock)
 	case len(held) == 0:
 		return fmt.Sprintf("NO VERDICT: lock %s was not tested in any scenario that could reveal a bug.", lock)
 	}
 	return fmt.Sprintf("PASSED: lock %s showed no bugs. %s", lock, countScenarios(lock, cells))
+}
+
+// hasRun reports whether any combination was selected for lock, even one that was not possible.
+func hasRun(lock string, cells []report.Cell) bool {
+	return slices.ContainsFunc(cells, func(c report.Cell) bool { return c.Scheme == lock })
 }
 
 // countScenarios returns a sentence that accounts for every scenario of a lock that showed no bugs.

@@ -147,3 +147,13 @@ func lastLineOf(text string) string {
 	text = strings.TrimSpace(text)
 	return text[strings.LastIndex(text, "\n")+1:]
 }
+
+func TestEndWithVerdictIsInconclusiveIfNothingWasSelectedForTheLock(t *testing.T) {
+	var out strings.Builder
+	results := report.Results{Locks: []report.Lock{{Name: "mine"}}, Cells: []report.Cell{{Scheme: "redlock"}}}
+
+	err := endWithVerdict(&out, []string{"mine=./lock"}, results, nil)
+
+	assert.Equal(t, status(inconclusive), err)
+	assert.Contains(t, out.String(), "need a lock with tokens")
+}
