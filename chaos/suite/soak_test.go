@@ -19,11 +19,21 @@ func TestExpectedOfSoakFollowsTheSimulation(t *testing.T) {
 		{guard: chaos.GuardWrites, want: chaos.Breaks},
 		{guard: chaos.GuardReadsWrites, want: chaos.Holds},
 		{guard: chaos.GuardCAS, want: chaos.Holds},
+		{guard: chaos.GuardMark, want: chaos.Holds},
 	}
 	for _, tt := range tests {
 		t.Run(string(tt.guard), func(t *testing.T) {
 			assert.Equal(t, tt.want, ExpectedOfSoak("redlock", tt.guard))
 			assert.Equal(t, tt.want, ExpectedOfSoak("redlock-watchdog", tt.guard))
+			assert.Equal(t, tt.want, ExpectedOfSoak("redlock-drift", tt.guard))
 		})
+	}
+}
+
+func TestExpectedOfSoakNeedsCASForALockWithoutTokens(t *testing.T) {
+	for _, guard := range chaos.AllGuards() {
+		holds := ExpectedOfSoak("redlock-naive", guard) == chaos.Holds
+
+		assert.Equal(t, guard == chaos.GuardCAS, holds, guard)
 	}
 }

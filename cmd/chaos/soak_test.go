@@ -45,6 +45,13 @@ func TestConcludeSoakMapsEachVerdictToAnExitStatus(t *testing.T) {
 			wantText: "holds, as expected",
 		},
 		{
+			name:     "no corruption with a guard that rarely fails",
+			guard:    chaos.GuardWrites,
+			outcome:  chaos.Holds,
+			want:     nil,
+			wantText: "holds, but this guard has a gap",
+		},
+		{
 			name:     "corruption with a guard",
 			guard:    chaos.GuardReadsWrites,
 			outcome:  chaos.Breaks,
@@ -162,4 +169,24 @@ func soakHasLogged(folder, text string) bool {
 		events, _ := os.ReadFile(file)
 		return bytes.Contains(events, []byte(text))
 	})
+}
+
+func TestSoakRefusesOnlyWhatItWouldMisjudge(t *testing.T) {
+	misjudged := map[string][]chaos.Guard{
+		"redlock":            nil,
+		"redlock-shared/3":   {chaos.GuardReadsWrites},
+		"redlock-slots":      {chaos.GuardWrites},
+		"majority-semaphore": chaos.AllGuards(),
+	}
+	for scheme, want := range misjudged {
+		var refused []chaos.Guard
+		for _, guard := range chaos.AllGuards() {
+			flags := soakFlags{scheme: scheme, guard: string(guard), clients: 4, minutes: 1}
+			if _, err := flags.check(); err != nil {
+				refused = append(refused, guard)
+			}
+		}
+
+		assert.Equal(t, want, refused, scheme)
+	}
 }
