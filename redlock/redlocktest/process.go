@@ -172,7 +172,8 @@ func (p *Process) BeforeStep(ctx context.Context, what string) context.Context {
 
 // Observe records a value that the call exposed to its caller, such as a number it allocated or a
 // total it read. If the call returns nil, it must observe the same values as in some serial order.
-// Values are compared in the same way as states.
+// Values are compared in the same way as states. They are not checked if the call found a lock held
+// and changed nothing, so a fallback that reads without the lock must check its own result.
 func (p *Process) Observe(value any) {
 	p.update(func() { p.observed = append(p.observed, value) })
 }

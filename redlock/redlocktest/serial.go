@@ -99,8 +99,24 @@ func (e *explorer) runBaseline() error {
 		if r.checked != nil {
 			return fmt.Errorf("without a fault, Check fails after %s: %w", r.order, r.checked)
 		}
+		e.warnOfDependentWrites(r.processes[1])
 	}
 	return e.findUnwrapped()
+}
+
+// warnOfDependentWrites warns of each write that the second call of a serial order does not send
+// when it runs alone. Faults hit only the call that starts first, so they never reach such a write.
+func (e *explorer) warnOfDependentWrites(second *Process) {
+	mayWrite := func(s *step) bool {
+		return s.acquisition == nil && (s.effect == writes || s.effect == callsFunction)
+	}
+	for _, s := range second.taken {
+		isSameWrite := func(alone *step) bool { return mayWrite(alone) && alone.source == s.source }
+		if mayWrite(s) && !slices.ContainsFunc(e.steps[second.role], isSameWrite) {
+			e.warn("the step at %s met no fault, because it is taken only after the other call has run. "+
+				"To test it, add a Scenario whose Reset creates the data that the step needs.", s.source)
+		}
+	}
 }
 
 const (

@@ -306,3 +306,21 @@ func TestExploreRunsCallsThatShareNoLockAgainstThemselves(t *testing.T) {
 		assert.Contains(t, report.Errors, "broken schedules")
 	})
 }
+
+func TestExploreWarnsOfAWriteThatDependsOnTheOtherCall(t *testing.T) {
+	withdrawAbove := func(minimum int) section {
+		return locked(func(ctx context.Context, s service, token redlock.Token) error {
+			balance, err := s.get(ctx, "x", token)
+			if err != nil || balance <= minimum {
+				return err
+			}
+			return s.set(ctx, "x", noToken, balance-10)
+		})
+	}
+
+	afterDeposit := explore(t, newScenario(guarded(), withdrawAbove(100))) // x starts at 100
+	fromTheStart := explore(t, newScenario(guarded(), withdrawAbove(0)))
+
+	assertPassesWithWarning(t, afterDeposit, "the step at ")
+	assert.Contains(t, fromTheStart.Errors, "broken schedules")
+}
