@@ -83,6 +83,10 @@ func (t Table) Grid() Grid {
 		add("two holders per year", func(c column) string { return n.perYear(c) })
 	}
 	g.Notes = n.notes()
+	byDefault, withSetting := n.per100([]Row{SentinelRow()}, Cut), n.per100([]Row{minReplicasSentinel()}, Cut)
+	if byDefault != withSetting {
+		g.Notes = append(g.Notes, fmt.Sprintf("With min-replicas-to-write, Sentinel's %s becomes %s.", byDefault, withSetting))
+	}
 	if n.Pause >= n.Lease && n.Risk(MastersRow(1), Pause).DoubleRuns == 0 {
 		g.Notes = append(g.Notes, n.aboutUnnoticedPause())
 	}

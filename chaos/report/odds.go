@@ -35,9 +35,12 @@ func (r Results) TerminalOdds(w io.Writer) (err error) {
 		if isQuestion(a) {
 			answer := indented("  ", sentences(a.Take, a.Why), screenWidth)
 			above = slices.Concat(above, []string{"", a.Case}, answer)
-		} else {
-			last = slices.Concat(last, []string{""}, wrap(a.Case+": "+a.Take, screenWidth), commandLines(a.Command))
+			continue
 		}
+		if a.Command == "" { // the command is an alternative to the paragraph above it
+			last = append(last, "")
+		}
+		last = slices.Concat(last, wrap(a.Case+": "+a.Take, screenWidth), commandLines(a.Command))
 	}
 	lines := slices.Concat(above, openQuestions(r.Table.Numbers), last)
 	_, lastErr := fmt.Fprintln(w, strings.Join(lines, "\n"))
