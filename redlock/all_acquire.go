@@ -288,16 +288,14 @@ func (m *setMember) askOnce(ctx context.Context, refused func()) {
 	if err != nil {
 		return // wait will try again and report the error
 	}
-	defer func() {
-		if try.handle.Token() != 0 { // the lock was granted, even if trace.Granted panics
-			m.lock = &try.handle
+	undoOnPanic(func() {
+		m.settings.kind.ask(ctx, try)
+		if !decide(try.round, (*vote.Ballot).Won) {
+			refused()
 		}
-	}()
-	m.settings.kind.ask(ctx, try)
-	if !decide(try.round, (*vote.Ballot).Won) {
-		refused()
-	}
-	if _, err := try.finish(ctx); !errors.Is(err, errEarlierName) {
+		m.lock, err = try.finish(ctx)
+	}, try.abandon)
+	if !errors.Is(err, errEarlierName) {
 		m.refusal = err
 	}
 }

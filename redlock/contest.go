@@ -65,8 +65,12 @@ func (a *acquisition) compete(ticket string) (*Lock, error) {
 		if err != nil {
 			return nil, err
 		}
-		madeWay := c.askWhileLeading(try)
-		l, err := try.finish(a.ctx)
+		var l *Lock
+		var madeWay bool
+		undoOnPanic(func() {
+			madeWay = c.askWhileLeading(try)
+			l, err = try.finish(a.ctx)
+		}, try.abandon)
 		if err == nil {
 			return l, nil
 		}

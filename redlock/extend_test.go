@@ -504,3 +504,16 @@ func TestAutoExtendCountsItsFirstPauseFromTheStartOfTheAttempt(t *testing.T) {
 
 	assert.Len(t, m.requests(transport.OpExtend), 1)
 }
+
+// A master that is out of memory refuses to write the counter, unless the script has written before.
+func TestExtendSucceedsOnAFullMasterWithAnyRetention(t *testing.T) {
+	for _, retention := range []time.Duration{0, 4 * long} {
+		c := startServers(t, 1)
+		l := mustAcquire(t, c.client(redlock.WithFenceRetention(retention)), "lock")
+		c.run("CONFIG SET maxmemory 1")
+
+		assert.NoError(t, l.Extend(bounded(t)), "retention %v", retention)
+
+		c.run("CONFIG SET maxmemory 0")
+	}
+}

@@ -54,7 +54,8 @@ func (a *acquisition) withHold(ask func(acquisition) (*Lock, error)) (*Lock, err
 		if err != nil || s.minHold == 0 {
 			return l, err
 		}
-		if err = placeHolds(a.ctx, []*Lock{l}); err == nil {
+		undoOnPanic(func() { err = placeHolds(a.ctx, []*Lock{l}) }, l.abandon)
+		if err == nil {
 			return l, nil
 		}
 		giveBack(a.ctx, []*Lock{l})

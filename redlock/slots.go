@@ -66,7 +66,8 @@ func (slotted) adjustPoll(_ *waiter, r *round) { acceptAnySlot(r) }
 // adjustRound restricts a release to the chosen slot if every master granted that slot. Otherwise
 // the release covers all slots, because a master may have granted a different one.
 func (slotted) adjustRound(r *round) {
-	r.OnlySlot = r.Op == transport.OpRelease && decide(r.claim.slotScan, vote.Unanimous)
+	scan := r.claim.slotScan // nil if a callback panicked during the scan
+	r.OnlySlot = r.Op == transport.OpRelease && scan != nil && decide(scan, vote.Unanimous)
 }
 
 // returnTicket removes the [ticket] of a waiter that acquired a slot. It also asks the masters to

@@ -137,6 +137,32 @@ func TestAcquireOvertakesAWaiterForASlotOnlyIfItHasNoTimeToQueue(t *testing.T) {
 	})
 }
 
+// Both slots become free together. Another client takes the second slot just as it is offered.
+func TestCallerThatLosesAnOfferedSlotKeepsWaiting(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, client := clientInMemory(t, redlock.WithSlots(2))
+		var stolen atomic.Bool
+		m.before = func(r request) {
+			if isOffer := r.Op == transport.OpAcquire && r.OnlySlot; isOffer && !stolen.Swap(true) {
+				m.putOnAll(transport.SlotKey("lock", int(r.Slot)), "another client")
+			}
+		}
+		mustAcquire(t, client, "lock")
+		mustAcquire(t, client, "lock")
+		first := acquireAsync(t.Context(), client.Acquire, "lock")
+		synctest.Wait()
+		second := acquireAsync(t.Context(), client.Acquire, "lock")
+
+		m.advanceUntilAcquireReturns(t, first, time.Second)
+		m.advanceInSteps(t, time.Second)
+
+		require.True(t, stolen.Load(), "no slot was offered")
+		require.Empty(t, second, "the second caller must still wait")
+		m.advanceUntilAcquireReturns(t, second, time.Second) // the first caller's lease expires
+		assert.NoError(t, (<-second).err)
+	})
+}
+
 // Both slots become free together, so the first caller offers one of them to the second.
 func TestCallerThatPanicsAtAnOfferedSlotLeavesTheQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -1,0 +1,30 @@
+package redlock
+
+import "context"
+
+// A trace callback may panic, and the caller may recover, as net/http does. If that happens before
+// the caller has the lock's handle, the client must release the lock, because nothing else can.
+
+// undoOnPanic calls f, and then undo if f does not return. The panic continues.
+func undoOnPanic(f, undo func()) {
+	returned := false
+	defer func() {
+		if !returned {
+			undo()
+		}
+	}()
+	f()
+	returned = true
+}
+
+// abandon releases a lock that its caller will never receive.
+func (l *Lock) abandon() { giveBack(context.Background(), []*Lock{l}) }
+
+// abandon deletes the keys of an attempt that was interrupted at any step.
+func (a *attempt) abandon() {
+	if wasGranted := a.handle.Token() != 0; wasGranted {
+		a.handle.abandon()
+	} else if a.round != nil && !a.grant.claim.released.Load() {
+		a.rollback(context.Background())
+	}
+}

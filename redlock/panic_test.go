@@ -1,0 +1,81 @@
+package redlock_test
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/transport"
+)
+
+// Each run panics one callback later than the previous run, until the call has no further callback.
+// With one master, no late reply is traced on another goroutine.
+func TestAcquiringCallKeepsNoLockWhicheverCallbackPanics(t *testing.T) {
+	ctx := context.Background()
+	calls := map[string]func(*redlock.Client, redlock.Option){
+		"Acquire":    func(c *redlock.Client, o redlock.Option) { c.Acquire(ctx, "a", o) },
+		"TryAcquire": func(c *redlock.Client, o redlock.Option) { c.TryAcquire(ctx, "a", o) },
+		"AcquireAll": func(c *redlock.Client, o redlock.Option) { c.AcquireAll(ctx, []string{"a", "b"}, o) },
+		"a refused AcquireAll": func(c *redlock.Client, o redlock.Option) {
+			c.AcquireAll(ctx, []string{"a", "b", "taken", "y", "z"}, o, redlock.WithMaxWait(0), redlock.WithExclusive())
+		},
+	}
+	kinds := map[string]redlock.Option{
+		"exclusive": redlock.WithExclusive(),
+		"hold":      redlock.WithMinHold(2 * long),
+		"slots":     redlock.WithSlots(2),
+		"shared":    redlock.WithShared(),
+	}
+	for callName, call := range calls {
+		for kindName, kind := range kinds {
+			for nth, panicked := 1, true; panicked; nth++ {
+				panicked = false
+				t.Run(fmt.Sprint(callName, "/", kindName, "/", nth), inBubble(func(t *testing.T) {
+					m := newMemoryMasters(1)
+					m.putOnAll("taken", "another client")
+					client := m.client(t, kind, redlock.WithAutoExtend(redlock.NoLimit))
+					defer func() {
+						if p := recover(); p != nil {
+							panicked = assert.Equal(t, errCaller, p)
+							synctest.Wait()
+							assertNoQueues(t, client)
+							for _, name := range []string{"a", "b", "y", "z"} {
+								keys := m.held(name) + m.held(transport.SlotKey(name, 0)) + m.held(transport.SlotKey(name, 1))
+								assert.Zero(t, keys, "keys of lock %s", name)
+							}
+						}
+					}()
+
+					call(client, redlock.WithTrace(panicAtCallback(nth)))
+
+					assert.Greater(t, nth, 5, "too few callbacks were tried")
+				}))
+			}
+		}
+	}
+}
+
+func panicAtCallback(nth int) *redlock.Trace {
+	count := func() {
+		if nth--; nth == 0 {
+			panic(errCaller)
+		}
+	}
+	return &redlock.Trace{
+		Acquiring: func(context.Context, string) func(redlock.Token, error) {
+			count()
+			return func(redlock.Token, error) { count() }
+		},
+		RoundStarted:   func(redlock.Op, string) { count() },
+		MasterAnswered: func(redlock.Op, string, int, time.Duration, error) { count() },
+		Granted:        func(string, redlock.Token, time.Duration) { count() },
+		Refused:        func(string, error) { count() },
+		Extended:       func(string, time.Time) { count() },
+		Released:       func(string, time.Duration, error) { count() },
+	}
+}
