@@ -21,6 +21,9 @@ var ErrNotLeader = errors.New("gocronlock: this scheduler is not the leader")
 // redlock.WithMaxWait.
 const maxBackoff = 8 * time.Second
 
+// maxStartup limits how long after an elector's start IsLeader waits for the first attempt.
+const maxStartup = 2 * time.Second
+
 // An Elector implements leader election for [gocron.WithDistributedElector]. Of all the schedulers
 // whose electors share a name, one runs every job.
 //
@@ -29,6 +32,7 @@ const maxBackoff = 8 * time.Second
 type Elector struct {
 	ctx     context.Context
 	stop    context.CancelFunc
+	started <-chan struct{}              // closed once IsLeader need not wait
 	done    chan struct{}                // closed after the final release
 	term    atomic.Pointer[redlock.Lock] // lock from this process's latest term as leader
 	stopErr atomic.Pointer[error]        // why the elector has stopped permanently
@@ -38,13 +42,18 @@ type Elector struct {
 // ctx is done. If the leader's process dies, another takes over within the TTL. The elector
 // survives master outages and reports them as [redlock.Client.Lead] does.
 //
+// A job that starts immediately is skipped while an old leader is still running, as in a rolling
+// deploy, or while a dead leader's lease lasts.
+//
 // A paused leader's jobs can resume concurrently with the next leader's, so guard their
 // transactions inside [redlock.Client.Do], and pass [redlock.WithAutoExtend] if they can outlast
 // the TTL.
 func StartElector(ctx context.Context, locks *redlock.Client, name string, opts ...redlock.Option) *Elector {
 	e := &Elector{done: make(chan struct{})}
 	e.ctx, e.stop = context.WithCancel(ctx)
-	go e.lead(e.ctx, locks, strings.Clone(name), append(slices.Clip(opts), redlock.WithExclusive()))
+	startup, endStartup := context.WithTimeout(e.ctx, maxStartup)
+	e.started = startup.Done()
+	go e.lead(e.ctx, locks, strings.Clone(name), append(slices.Clip(opts), redlock.WithExclusive()), endStartup)
 	return e
 }
 
@@ -66,15 +75,22 @@ func (e *Elector) Close() error {
 }
 
 // lead campaigns until ctx is done, the client is closed, or the name or an option proves invalid.
-func (e *Elector) lead(ctx context.Context, locks *redlock.Client, name string, opts []redlock.Option) {
+func (e *Elector) lead(ctx context.Context, locks *redlock.Client, name string, opts []redlock.Option, endStartup func()) {
 	defer close(e.done)
 	defer e.stop()
+	serve := func(ctx context.Context, l *redlock.Lock) error {
+		e.term.Store(l)
+		endStartup()
+		<-ctx.Done()
+		return nil
+	}
+	// If IsLeader waited beyond a refusal, it would repeat a run that the old leader has just
+	// finished. So the first call does not wait for the lock, and the loop reports any lasting error.
+	if err := locks.Lead(ctx, name, serve, append(opts, redlock.WithMaxWait(0))...); !errors.Is(err, redlock.ErrInvalid) {
+		endStartup()
+	}
 	for backoff := time.Second; ; backoff = min(2*backoff, maxBackoff) {
-		err := locks.Lead(ctx, name, func(ctx context.Context, l *redlock.Lock) error {
-			e.term.Store(l)
-			<-ctx.Done()
-			return nil
-		}, opts...)
+		err := locks.Lead(ctx, name, serve, opts...)
 		logFault(ctx, err)
 		if ctx.Err() != nil || errors.Is(err, redlock.ErrInvalid) {
 			err = errors.Join(ErrNotLeader, err)
@@ -89,8 +105,15 @@ func (e *Elector) lead(ctx context.Context, locks *redlock.Client, name string, 
 }
 
 // IsLeader returns nil if this scheduler is the leader, and an error matching [ErrNotLeader]
-// otherwise.
-func (e *Elector) IsLeader(context.Context) error {
+// otherwise. During the elector's first 2 s, it waits for the result of the first attempt, unless
+// ctx is done or the elector is closed.
+func (e *Elector) IsLeader(ctx context.Context) error {
+	if ctx != nil {
+		select {
+		case <-e.started:
+		case <-ctx.Done():
+		}
+	}
 	if err := e.stopErr.Load(); err != nil {
 		return *err
 	}

@@ -77,7 +77,6 @@ func TestElectorCloseWaitsForTheRelease(t *testing.T) {
 			defer cancel()
 			client := locks.NewClient()
 			leader := gocronlock.StartElector(ctx, client, "leader")
-			synctest.Wait()
 			require.NoError(t, leader.IsLeader(ctx))
 
 			// Close must not hang on an elector that has only just started.
@@ -94,6 +93,44 @@ func TestElectorCloseWaitsForTheRelease(t *testing.T) {
 			require.False(t, locks.Held("leader"), "the lock is still held after Close")
 		}
 	})
+}
+
+func TestIsLeaderDoesNotWaitBeyondARefusal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, locks := t.Context(), redlocktest.New(t)
+		old := gocronlock.StartElector(ctx, locks.NewClient(), "leader")
+		require.NoError(t, old.IsLeader(ctx))
+		time.AfterFunc(100*time.Millisecond, func() { old.Close() })
+
+		next := gocronlock.StartElector(ctx, locks.NewClient(), "leader")
+
+		assert.ErrorIs(t, next.IsLeader(ctx), gocronlock.ErrNotLeader)
+		time.Sleep(200 * time.Millisecond)
+		assert.NoError(t, next.IsLeader(ctx), "the refusal must not delay the takeover")
+	})
+}
+
+func TestIsLeaderBoundsItsWaitForASlowAttempt(t *testing.T) {
+	const never = time.Minute
+	tests := map[string]struct{ deadline, closeAfter, want time.Duration }{
+		"by default": {deadline: never, closeAfter: never, want: 2 * time.Second},
+		"a deadline": {deadline: time.Second, closeAfter: never, want: time.Second},
+		"Close":      {deadline: never, closeAfter: time.Second, want: time.Second},
+	}
+	slow := redlock.WithTrace(&redlock.Trace{RoundStarted: func(redlock.Op, string) { time.Sleep(5 * time.Second) }})
+	for name, tt := range tests {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), tt.deadline)
+			defer cancel()
+			began := time.Now()
+			elector := gocronlock.StartElector(t.Context(), redlocktest.New(t).Client, "leader", slow)
+			defer elector.Close()
+			time.AfterFunc(tt.closeAfter, func() { elector.Close() })
+
+			assert.ErrorIs(t, elector.IsLeader(ctx), gocronlock.ErrNotLeader, name)
+			assert.Equal(t, tt.want, time.Since(began), name)
+		})
+	}
 }
 
 // testenv.Reused overwrites the name's bytes after the call, as some web frameworks do.
