@@ -85,7 +85,8 @@ func (g *Guards) guard(resource string) *Guard {
 // zero T. A Value is safe for concurrent use and must not be copied after first use.
 //
 // If T is a string or slice type, the Value stores a copy. Callers must not modify a slice returned
-// by Read, or anything else that a T points to.
+// by Read, or anything else that a T points to. They may append to that slice, but must copy a
+// slice inside a struct or map first.
 type Value[T any] struct {
 	guard Guard
 	value T
@@ -126,6 +127,7 @@ func detach(v reflect.Value) {
 	case reflect.Slice:
 		// Appending to v[:0:0] allocates a new array but keeps a nil slice nil.
 		v.Set(reflect.AppendSlice(v.Slice3(0, 0, 0), v))
+		v.SetCap(v.Len()) // otherwise two holders that append to it would share the new element
 		if kind := v.Type().Elem().Kind(); kind == reflect.String || kind == reflect.Slice {
 			for i := range v.Len() {
 				detach(v.Index(i))

@@ -113,3 +113,13 @@ func mustRead[T any](t *testing.T, v *fence.Value[T]) T {
 	require.NoError(t, err)
 	return got
 }
+
+func TestValueKeepsAStaleAppendOutOfTheNextHoldersSlice(t *testing.T) {
+	for length := range 40 {
+		list := fence.NewValue(make([]int, length))
+		nested := fence.NewValue([][]int{make([]int, length)})
+
+		assert.Equal(t, length, cap(mustRead(t, list)))
+		assert.Equal(t, length, cap(mustRead(t, nested)[0]))
+	}
+}
