@@ -20,7 +20,7 @@ type MySQL SQL
 // will also write, use [MySQL.GetForUpdate].
 func (m MySQL) Get(ctx context.Context, db Queryer, key any, token redlock.Token, dest ...any) error {
 	r := row{SQL(m), db, key, token}
-	return r.do("read", dest, func() error {
+	return r.do(ctx, "read", dest, func() error {
 		if err := r.read(ctx, "?", dest); !errors.Is(err, errNewToken) {
 			return err
 		}
@@ -33,13 +33,13 @@ func (m MySQL) Get(ctx context.Context, db Queryer, key any, token redlock.Token
 // deadlock ends the transaction (see [Table.Guard]).
 func (m MySQL) GetForUpdate(ctx context.Context, db Queryer, key any, token redlock.Token, dest ...any) error {
 	r := row{SQL(m), db, key, token}
-	return r.do("read", dest, func() error { return r.raise(ctx, dest) })
+	return r.do(ctx, "read", dest, func() error { return r.raise(ctx, dest) })
 }
 
 // Set is like [SQL.Set].
 func (m MySQL) Set(ctx context.Context, db Queryer, key any, token redlock.Token, values ...any) error {
 	r := row{SQL(m), db, key, token}
-	return r.do("write", values, func() error {
+	return r.do(ctx, "write", values, func() error {
 		if err := r.raise(ctx, nil); err != nil {
 			return err
 		}

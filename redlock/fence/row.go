@@ -23,7 +23,7 @@ type row struct {
 
 // do validates an operation's arguments, runs it, and annotates its error with the table and key. A
 // *StaleError is returned unchanged.
-func (r row) do(op string, values []any, operation func() error) error {
+func (r row) do(ctx context.Context, op string, values []any, operation func() error) error {
 	s := r.table
 	if s.Table == "" || s.Key == "" || s.Mark == "" || len(s.Columns) == 0 {
 		return invalid("Table, Key, Mark and at least one column must be set: %q", s)
@@ -42,7 +42,7 @@ func (r row) do(op string, values []any, operation func() error) error {
 	if err == nil || errors.Is(err, ErrStale) {
 		return err
 	}
-	return fmt.Errorf("fence: %s %s %v: %w", op, s.Table, r.key, err)
+	return fmt.Errorf("fence: %s %s %v: %w", op, s.Table, r.key, withContextError(ctx, err))
 }
 
 // errNewToken indicates that the caller's token has yet to be stored in the row.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
+	"errors"
 	"strings"
 	"sync"
 	"testing"
@@ -205,6 +206,25 @@ func (db *recordingDB) transactExpecting(wantCalls string) error {
 		assert.Equal(db.t, wantCalls, strings.Join(db.calls, " "), "calls of the transaction")
 	}()
 	return lockTokens.Transact(db.ctx, db.pool, func(*sql.Tx) error { return db.call("work") })
+}
+
+// lib/pq reports a canceled statement with the server's error alone.
+func TestTransactAddsTheContextsErrorToTheDriversButNotToWorks(t *testing.T) {
+	const canceled = stateError("57014")
+	for call, wantCalls := range map[string]string{
+		"begin": "begin",
+		"guard": "begin guard rollback",
+		"work":  "begin guard work rollback",
+	} {
+		onRecordingDB(t, call, func(t *testing.T, db *recordingDB) {
+			db.cancelDuring(call, canceled)
+
+			err := db.transactExpecting(wantCalls)
+
+			assert.ErrorIs(t, err, canceled)
+			assert.Equal(t, call != "work", errors.Is(err, context.Canceled), "whether %v matches the context's error", err)
+		})
+	}
 }
 
 // errContextCause is the cause with which these tests end a context, as the loss of a lock does. It
