@@ -601,3 +601,53 @@ func TestParseURLSetsTheOptionsThatALockNeeds(t *testing.T) {
 		})
 	}
 }
+
+func TestParseURLTreatsValkeySchemesLikeRedis(t *testing.T) {
+	for scheme, wantTLS := range map[string]bool{"valkey": false, "valkeys": true, "VALKEYS": true} {
+		for _, rest := range []string{"://:pw@h:1/2", "://h:1/2?master_name=m&password=pw"} {
+			o, err := redlock.ParseURL(scheme + rest)
+
+			require.NoError(t, err)
+			assert.Equal(t, wantTLS, o.TLSConfig != nil, scheme+rest)
+			assert.Equal(t, "pw", o.Password, scheme+rest)
+		}
+	}
+}
+
+// The test creates no client, because go-redis really allocates a huge pool.
+func TestParseURLRefusesOnlySizesThatWouldPanic(t *testing.T) {
+	const huge = "=9223372036854775807"
+	refuses := func(query string) bool {
+		return errors.Is(errorOf(redlock.ParseURL("redis://h?"+query)), redlock.ErrInvalid)
+	}
+
+	for _, name := range []string{"min_idle_conns", "max_idle_conns", "max_active_conns"} {
+		assert.True(t, refuses(name+"=-3000000000"), name)
+		assert.True(t, refuses(name+huge), name)
+		assert.False(t, refuses(name+"=-1"), name)
+	}
+	for _, name := range []string{"pool_size", "min_idle_conns", "read_buffer_size", "write_buffer_size"} {
+		assert.True(t, refuses(name+huge), name)
+		assert.True(t, refuses("pool_size=5&pipeline_"+name+huge), name)
+		assert.False(t, refuses("pool_size=5&pipeline_"+name+"=-3000000000"), name)
+		assert.False(t, refuses("pipeline_"+name+huge), "%s: without pool_size, there is no pipeline pool", name)
+	}
+}
+
+func TestConnectSaturatesEndlessDurations(t *testing.T) {
+	url := startServers(t, 1).urls("")[0] + "?db=0"
+	for _, name := range []string{"dial_timeout", "read_timeout", "conn_max_lifetime", "conn_max_lifetime_jitter"} {
+		url += "&" + name + "=" + redlock.NoLimit.String()
+	}
+
+	client, err := connect(t, []string{url}, redlock.WithFenceRetention(redlock.NoLimit))
+
+	require.NoError(t, err)
+	acquireExtendRelease(t, client, "lock")
+	for _, delay := range []time.Duration{1 << 32 * time.Second, redlock.NoLimit} {
+		_, err = client.TryAcquire(bounded(t), "lock", redlock.WithRejoinDelay(delay))
+		var rejoin *redlock.RejoinError
+		require.ErrorAs(t, err, &rejoin)
+		assert.Greater(t, rejoin.Left, redlock.MaxTTL)
+	}
+}

@@ -391,7 +391,7 @@ func (w *waiter) backOff(least, most time.Duration) error {
 	w.retries++
 	jitter, err := randomUpTo(bound, s)
 	if err == nil {
-		w.pause(min(least+jitter, most))
+		w.pause(least + min(jitter, most-least)) // cannot overflow
 	}
 	return err
 }

@@ -54,7 +54,7 @@ func toURL(entry string) (string, error) {
 		reason, _ := errors.AsType[dial.URLError](err) // every ParseURL error wraps one
 		return "", fmt.Errorf("%w%s", reason, hint(entry))
 	}
-	return entry, nil
+	return dial.WithRedisScheme(entry), nil
 }
 
 var setting = regexp.MustCompile(`^(?:REDLOCK_)?([A-Za-z]+)\s*=`)
@@ -68,7 +68,7 @@ func misspelledQuorum(entry string) bool {
 
 // These are the words that hint can suggest. They play no part in validating URLs.
 var (
-	schemes    = []string{"redis", "rediss", "unix"}
+	schemes    = []string{"redis", "rediss", "valkey", "valkeys", "unix"}
 	parameters = append(strings.Fields(`db protocol client_name skip_verify dial_timeout read_timeout write_timeout
 		max_retries min_retry_backoff max_retry_backoff pool_fifo pool_size pool_timeout min_idle_conns max_idle_conns max_active_conns
 		max_concurrent_dials pipeline_pool_size pipeline_read_buffer_size pipeline_write_buffer_size

@@ -19,6 +19,9 @@ const (
 	// probeTimeout is the minimum time allowed for testing whether a master is unresponsive because
 	// of a TLS mismatch. It is also the minimum for census.grace.
 	probeTimeout = 250 * time.Millisecond
+
+	// maxDialTimeout keeps the time limits that are derived from a dial timeout from overflowing.
+	maxDialTimeout = 365 * 24 * time.Hour
 )
 
 // A MasterTimeout is the explicitly configured master timeout, or 0 if there is none. All of a
@@ -47,7 +50,7 @@ func serverTimeout(server *transport.Redis, t MasterTimeout) time.Duration {
 	if o := server.FixedAddress(); o != nil && dial.HasName(o.Network, o.Addr) {
 		// Allow the full dial timeout even if it is the go-redis default, because an unresponsive
 		// first IP address consumes half of it.
-		connecting = o.DialTimeout
+		connecting = min(o.DialTimeout, maxDialTimeout)
 	}
 	return max(defaultTimeout, connecting+cmp.Or(4*time.Duration(t), defaultTimeout))
 }
@@ -77,5 +80,5 @@ func DialTimeout(client redis.UniversalClient) time.Duration {
 	if isGoRedisDefault := timeout == 5*time.Second && attempts != 1; isGoRedisDefault {
 		return 0
 	}
-	return max(timeout, 0)
+	return min(max(timeout, 0), maxDialTimeout)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 
 	"github.com/quorumlock/quorumlock/internal/await"
+	"github.com/quorumlock/quorumlock/internal/dial"
 )
 
 // NewClient returns a go-redis client for the harness's own use. The client never retries a command
@@ -25,7 +26,7 @@ func NewClient(url string) (*redis.Client, error) {
 }
 
 func clientOptions(url string) (*redis.Options, error) {
-	o, err := redis.ParseURL(url)
+	o, err := redis.ParseURL(dial.WithRedisScheme(url))
 	if err != nil {
 		return nil, errors.New("a master's URL is invalid") // err may contain a password
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters/filter"
+	"github.com/quorumlock/quorumlock/internal/dial"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -76,16 +77,19 @@ func (e existing) connect(ctx context.Context, name string) (*Master, error) {
 	if i >= len(e.urls) {
 		return nil, fmt.Errorf("only %d masters were given", len(e.urls))
 	}
-	u, err := url.Parse(e.urls[i])
+	u, err := url.Parse(dial.WithRedisScheme(e.urls[i]))
 	if err != nil {
 		return nil, errors.New("a master's URL is invalid")
 	}
 	if u.Scheme != "redis" {
-		return nil, Unsupported("%s: the harness can only relay redis://", u.Redacted())
+		return nil, Unsupported("master %s: the harness can only relay redis://", name)
+	}
+	if u.Query().Has("master_name") {
+		return nil, Unsupported("master %s: the harness cannot relay a Sentinel group; give its master's address", name)
 	}
 	options, err := clientOptions(e.urls[i])
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", u.Redacted(), err)
+		return nil, fmt.Errorf("master %s: %w", name, err)
 	}
 	f, err := filter.Open(ctx, filter.Config{Addr: options.Addr, Database: options.DB, Lock: e.lock})
 	if err != nil {

@@ -2,6 +2,7 @@ package vote
 
 import (
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/quorumlock/quorumlock/redlock/transport"
@@ -114,6 +115,7 @@ func BacksLease(op transport.Op) bool {
 // RejoinsIn rounds the delay up and adds one second. For example, with a 10 s delay a master votes
 // once its uptime reaches 11 s (exclusion.md, "With a rejoin delay").
 func RejoinsIn(delay, uptime time.Duration) time.Duration {
+	delay = min(delay, (math.MaxInt32-1)*time.Second) // 68 years, which fit in Vote.RejoinSeconds
 	needed := (delay + time.Second - 1).Truncate(time.Second) + time.Second
 	return max(needed-uptime, 0)
 }
