@@ -28,7 +28,11 @@ func explain(err error, timeout time.Duration) error {
 	case errors.As(err, &network) && network.Op == "read" && network.Timeout():
 		return TooLate(timeout)
 	case errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled):
-		return fmt.Errorf("%w (%v)", TooLate(timeout), err)
+		late := fmt.Errorf("%w (%v)", TooLate(timeout), err)
+		if failedIn("dial", err) {
+			return &dialTimeout{late, net.OpError{Op: "dial", Net: network.Net, Addr: network.Addr, Err: os.ErrDeadlineExceeded}}
+		}
+		return late
 	case errors.Is(err, redis.ErrPoolTimeout) || errors.Is(err, redis.ErrPoolExhausted):
 		return fmt.Errorf("%s: %w", poolAdvice, err)
 	case IsAnswer(err) && nameFiles(err.Error()) != err.Error():
@@ -36,6 +40,15 @@ func explain(err error, timeout time.Duration) error {
 	}
 	return err
 }
+
+// A dialTimeout reads like [TooLate], but is also a dial error. It does not wrap the dialer's own
+// error, which matches context.DeadlineExceeded.
+type dialTimeout struct {
+	error
+	dial net.OpError
+}
+
+func (e *dialTimeout) Unwrap() error { return &e.dial }
 
 // IsAnswer reports whether err is an error reply from a server. It returns false for connection
 // errors, and for the LOADING error that a server returns while loading its data.

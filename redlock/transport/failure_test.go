@@ -215,3 +215,12 @@ func TestSuggestsFormerUserOnlyIfNoCallHasRun(t *testing.T) {
 		})
 	}
 }
+
+func TestExplainKeepsADialTimeoutADialError(t *testing.T) {
+	got := explain(&net.OpError{Op: "dial", Net: "tcp", Err: context.DeadlineExceeded}, time.Second)
+
+	assert.True(t, failedIn("dial", got))
+	assert.EqualError(t, got, "no answer within 1s: i/o timeout (dial tcp: context deadline exceeded)")
+	assert.ErrorIs(t, got, os.ErrDeadlineExceeded)
+	assert.NotErrorIs(t, got, context.DeadlineExceeded)
+}
