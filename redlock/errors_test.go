@@ -488,3 +488,30 @@ func requireQuorumError(t *testing.T, err error, op, name string) *redlock.Quoru
 	}
 	return e
 }
+
+func TestDeniedKeyThatLooksLikeAURLKeepsItsCauseAndAdvice(t *testing.T) {
+	const name = "feed:https://example.test/@bob"
+	c := startServers(t, 1)
+	c.run("ACL SETUSER narrow on >secret ~quorumlock* &* +@all")
+	client := c.connectAs("narrow:secret")
+	m, onRedis8 := clientInMemory(t)
+	m.setFault(func(int, request) error { return serverError("NOPERM No permissions to access the '" + name + "' key") })
+
+	errs := []error{
+		errorOf(client.Acquire(bounded(t), name)),
+		errorOf(client.Status(bounded(t), name)),
+		errorOf(client.CheckLocks(bounded(t), name)),
+		errorOf(onRedis8.TryAcquire(bounded(t), name)),
+	}
+
+	for _, err := range errs {
+		assert.ErrorContains(t, err, "~"+name)
+	}
+}
+
+func TestCrossSlotErrorNamesAPrefixAsACause(t *testing.T) {
+	m, client := clientInMemory(t)
+	m.setFault(func(int, request) error { return serverError("CROSSSLOT Keys in request don't hash to the same slot") })
+
+	assert.ErrorContains(t, errorOf(client.TryAcquire(bounded(t), "report")), "a hook's prefix needs a hash tag")
+}

@@ -225,7 +225,7 @@ func (r *statusRead) masterView(master, slot int, now time.Time) masterView {
 		}
 	}
 	if err := cmp.Or(seen.Err, counter.Err, r.markerError(master)); err != nil {
-		s.Err = transport.RedactError(addAdvice(err, r.name, r.settings))
+		s.Err = addAdvice(transport.RedactError(err), r.name, r.settings)
 		return s
 	}
 	if counter.Status != transport.Gone {

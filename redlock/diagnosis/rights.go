@@ -165,6 +165,11 @@ var unknownCommand = regexp.MustCompile(`(?i)unknown (\w+ )?command`)
 
 func isUnknownCommand(err error) bool { return err != nil && unknownCommand.MatchString(err.Error()) }
 
+// deniesDatabase reports whether err comes from an ACL that limits databases, as in Valkey 9.1.
+func deniesDatabase(err error) bool {
+	return transport.CauseOf(err) == transport.CauseNoRights && strings.Contains(err.Error(), "access database")
+}
+
 // howToAllow returns advice on granting the given ACL rules. Providers that hide CONFIG also hide
 // ACL SETUSER.
 func (m *MasterHealth) howToAllow(rules string) string {
@@ -189,8 +194,8 @@ func (m *MasterHealth) readKeys(r *replies, _ *Config) error {
 		}
 	}
 	if len(denied) > 0 {
-		m.addFinding(FindingMissingRights, "this user lacks permission to use the keys %q; %s",
-			denied, m.howToAllow(transport.KeyRules(denied...)))
+		m.addUnredacted(FindingMissingRights, fmt.Errorf("this user lacks permission to use the keys %q; %s",
+			denied, m.howToAllow(transport.KeyRules(denied...))))
 	}
 	return nil
 }

@@ -33,3 +33,19 @@ func TestInspectionAdvisesAnACLChangeOnlyForAPermissionError(t *testing.T) {
 		}
 	}
 }
+
+type errorReply string
+
+func (e errorReply) Error() string { return string(e) }
+func (errorReply) RedisError()     {}
+
+func TestInspectionNamesADatabaseThatValkeyDenies(t *testing.T) {
+	denied := redis.NewCmdResult(nil, errorReply("NOPERM No permissions to access database"))
+	r := &replies{clock: clockReading{TimeCmd: redis.NewTimeCmd(t.Context())}, scriptTime: denied}
+	var m MasterHealth
+
+	require.NoError(t, m.read(r, &Config{}))
+
+	require.Len(t, m.Findings, 1)
+	assert.ErrorContains(t, m.Findings[0], "may not use the database")
+}

@@ -17,10 +17,14 @@ var (
 
 // RedactError returns err with any secrets removed from its message. See [Redact].
 func RedactError(err error) error {
-	if text := Redact(err.Error()); text != err.Error() {
-		return errors.New(text)
+	text := Redact(err.Error())
+	switch {
+	case text == err.Error():
+		return err
+	case DeniesKey(err): // the server may quote a key that looks like a URL
+		return scriptError(text)
 	}
-	return err
+	return errors.New(text)
 }
 
 // Redact removes secrets from an error message. It strips user names and passwords from URLs. It
