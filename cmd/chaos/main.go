@@ -19,6 +19,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/agent"
 	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/chaos/suite/progress"
+	"github.com/quorumlock/quorumlock/internal/masterlist"
+	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 // Exit statuses. The first three describe the locks under test; the last means that the harness
@@ -53,7 +55,7 @@ func run(args []string) int {
 	defer stop()
 	ctx, out := watchOutput(ctx, os.Stdout)
 	root := rootCommand()
-	root.SetArgs(args)
+	root.SetArgs(masterlist.RedactHelpTopics(args))
 	root.SetOut(out)
 	err := root.ExecuteContext(ctx)
 	var s status
@@ -63,7 +65,7 @@ func run(args []string) int {
 	case errors.As(err, &s):
 		return int(s)
 	}
-	fmt.Fprintln(os.Stderr, "chaos:", report.Printable(err.Error()))
+	fmt.Fprintln(os.Stderr, "chaos:", report.Printable(transport.Redact(masterlist.RedactArguments(err.Error(), args))))
 	return failed
 }
 

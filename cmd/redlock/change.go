@@ -189,6 +189,7 @@ func (d *doctorFlags) planChange(ctx context.Context, cmd *cobra.Command) (r rep
 	}
 	warnOfPassword(cmd, "--masters", d.masters.urls, "--masters-file or "+mastersVar)
 	warnOfPassword(cmd, "--to", d.change.urls, "--to-file")
+	d.masters.planned = slices.Concat(before.urls, after.urls)
 	from, err := d.examine(ctx, before.urls, before.quorum)
 	defer from.close()
 	if err != nil {

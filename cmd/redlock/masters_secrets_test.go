@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -15,7 +16,9 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/chaos/live/proxy"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
+	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // secret is a password that must never appear in the output.
@@ -179,6 +182,48 @@ func TestCommandsConnectWithTLS(t *testing.T) {
 
 	// The URLs do not use TLS.
 	execute(c.env(), args...).assertExit(t, exitUsage, "need a rediss:// URL")
+}
+
+// Some providers leave plain text unanswered, so a missing rediss:// looks like a firewall.
+func TestAdviceForASilentMasterMentionsTLS(t *testing.T) {
+	assert.Contains(t, advice[redlock.FindingNoAnswer], "rediss://")
+}
+
+func TestDoctorPlansAMoveBetweenPlainAndTLSMasters(t *testing.T) {
+	c := startMasters(t, 2)
+	cert, key := testnet.Certificate(t)
+	plain := "valkey://" + c.masters[0].Addr()
+	encrypted := "valkeys://" + startTLSProxy(t, c.masters[1].Addr(), cert, key) + "?dial_timeout=1m"
+	plan := func(from, to string) result {
+		return execute(envWith(from), "doctor", "--to", to, "--tls-ca", cert, "--tls-cert", cert, "--tls-key", key)
+	}
+
+	assert.Contains(t, plan(plain, encrypted).output(), "Step 1")
+	assert.Contains(t, plan(encrypted, plain).output(), "Step 1")
+	plan(plain, plain).assertExit(t, exitUsage, "need a rediss:// URL")
+}
+
+func TestOutputOmitsThePasswordOfAMisplacedURL(t *testing.T) {
+	t.Chdir(t.TempDir())
+	addr := testnet.Serve(t, testnet.RepeatCommands)
+	lines := []string{
+		"URL", "help URL", "completion URL", "doctor URL", "doctor MASTERS=URL", "doctor -URL", "doctor --URL",
+		"doctor --masters URL", "doctor --masters URL,URL", "doctor --to URL", "list --masters=URL",
+		"doctor --masters-file URL", "doctor --to-file URL", "doctor --password-file URL", "doctor --tls-ca URL",
+		"read --token 1 URL", "doctor --ttl URL", "doctor --quorum=URL", "run --key k --wait URL true", "revoke k --token URL",
+	}
+	for _, url := range testnet.URLsWithPassword(addr, secret) {
+		for _, line := range lines {
+			args := strings.Fields(strings.ReplaceAll(line, "URL", url))
+			var got atomic.Pointer[result]
+
+			go func() { got.Store(new(execute(envWith("redis://"+addr), args...))) }()
+
+			testenv.Eventually(t, line+" exits", func() bool { return got.Load() != nil })
+			assert.NotEmpty(t, got.Load().output(), line)
+			assert.NotContains(t, got.Load().output(), secret, line)
+		}
+	}
 }
 
 // startTLSProxy forwards TLS connections to a master. Both sides must show a certificate.

@@ -158,3 +158,14 @@ func Certificate(t *testing.T) (cert, key string) {
 	}
 	return write("cert.pem", "CERTIFICATE", der), write("key.pem", "PRIVATE KEY", pkcs8)
 }
+
+// URLsWithPassword returns URLs for addr that have the password in each of its possible places.
+func URLsWithPassword(addr, password string) []string {
+	return []string{
+		"redis://:" + password + "@" + addr,
+		"valkey://" + addr + "/?password=" + password,
+		"redis://" + addr + "?master_name=m&password=" + password,
+		"rediss://user:" + password + `,"x@` + addr + "/",
+		addr + "?master_name=m&password=" + password,
+	}
+}

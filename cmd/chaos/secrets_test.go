@@ -1,0 +1,39 @@
+//go:build unix
+
+package main
+
+import (
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
+)
+
+func TestOutputOmitsThePasswordOfAMisplacedURL(t *testing.T) {
+	const secret = "s3cr3t"
+	program, err := os.Executable()
+	require.NoError(t, err)
+	lines := []string{
+		"URL", "help URL", "completion URL", "run URL", "run NODES=URL", "run --URL", "list URL", "replay URL", "play URL",
+		"run --nodes URL", "soak --nodes=URL,URL", "report URL", "merge URL",
+		"run --jobs URL", "run --scenario URL", "run --scheme URL", "run --guard URL", "run --resource URL",
+		"search --shard URL", "odds --lease URL", "odds --rate URL", "odds --preset URL",
+	}
+	for _, url := range testnet.URLsWithPassword(testnet.Serve(t, testnet.RepeatCommands), secret) {
+		for _, line := range lines {
+			cmd := exec.CommandContext(testenv.Bounded(t), program, strings.Fields(strings.ReplaceAll(line, "URL", url))...)
+			cmd.Dir, cmd.Env = t.TempDir(), append(os.Environ(), programVar+"=1")
+
+			output, _ := cmd.CombinedOutput()
+
+			assert.NotEmpty(t, output, line)
+			assert.NotContains(t, string(output), secret, line)
+		}
+	}
+}
