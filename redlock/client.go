@@ -115,6 +115,7 @@ type Client struct {
 //
 //   - If your application can exhaust a connection pool, use dedicated go-redis clients for
 //     locking. Otherwise a lease could expire while its extension is waiting for a connection.
+//   - Connections must support deadlines, which those of golang.org/x/crypto/ssh do not.
 //   - Allow at least two connections per pool, so that an unanswered extension can be resent.
 //   - With a Sentinel client, a cluster client or a wrapper, choose a lease of several seconds.
 //     After many failures, go-redis tries to reconnect only once a second.
@@ -277,7 +278,8 @@ func (c *Client) do(ctx context.Context, name string, f func(ctx context.Context
 }
 
 // Close shuts down the client. Release your locks first: the client stops extending them, so their
-// leases expire. Calls that are waiting for a lock, and any later calls, fail with [ErrClosed].
+// leases expire. Calls that are waiting for a lock, and later acquisitions, fail with [ErrClosed],
+// but [Client.Check] and a lock's methods can fail with [ErrNoQuorum] instead.
 //
 // Close waits up to a few master timeouts for replies to pending requests. It also closes any
 // go-redis clients created by [Connect].

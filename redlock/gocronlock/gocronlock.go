@@ -52,6 +52,9 @@ import (
 // the job its own locker with [gocron.WithDistributedJobLocker]. The same applies with
 // [gocron.WithIntervalFromCompletion] and to runs that wait in gocron's queue.
 //
+// A job that finishes just before another is due can cancel that job's minimum hold, which lets its
+// run repeat, so give each job its own locker, or use StartElector under WithLimitConcurrentJobs.
+//
 // An unnamed job takes the name of its function, so unnamed jobs with the same function share a
 // lock: if they start together, one scheduler runs them all. For this reason, give each scheduler
 // its own locker.
