@@ -4,6 +4,7 @@ package alerts
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 )
 
@@ -137,9 +138,9 @@ func TestAlertsIgnoreHarmlessFailures(t *testing.T) {
 			requests("a", 0, "extend", "granted"): "0+18x60",
 			requests("a", 0, "acquire", "failed"): "0x9 1x3 2x3 3x3 4x38",
 		},
-		"increase extrapolates three failures, because the samples miss an edge of its range": {
+		"increase extrapolates three failures, because its range begins between two samples": {
 			requests("a", 0, "extend", "granted"): "0+18x60",
-			requests("a", 0, "acquire", "failed"): "0x12 _x2 0x4 1x3 2x3 3x1 _x2 4x3 5x24",
+			requests("a", 0, "acquire", "failed"): strings.Repeat("1 _ ", 10) + "2 _ 2 _ 3 _ 3 _ 4 _ 4 _ 5 _ 5 _ 6x24",
 		},
 		"canceled calls": {
 			`redlock_attempt_failures_total{error_type="_OTHER"}`: "0+60x60",
