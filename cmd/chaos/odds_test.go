@@ -152,6 +152,16 @@ func runOdds(t *testing.T, args string) (string, error) {
 	return strings.Join(strings.Fields(out.String()), " "), err
 }
 
+func TestMakeWarnsOnlyOfUnknownVariablesOnItsCommandLine(t *testing.T) {
+	testenv.Program(t, "make")
+	known := []string{"odds", "GO_ON=yes", "VERSION=v1", "CGO_ENABLED=0", "REDLOCK_X=1", "QUORUMLOCK_X=1", "DOCKER_X=1"}
+
+	assert.NotContains(t, dryRunMake(t, []string{"GOON=yes"}, known...), "unknown variable")
+	for _, typo := range []string{"GOON", "SCENARI", "scenario", "lease"} {
+		assert.Equal(t, 1, strings.Count(dryRunMake(t, nil, "odds", typo+"=1"), "unknown variable "+typo), typo)
+	}
+}
+
 // dryRunMake returns the commands that make would run with this environment and these arguments.
 func dryRunMake(t *testing.T, env []string, args ...string) string {
 	t.Helper()

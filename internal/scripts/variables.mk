@@ -72,6 +72,15 @@ flags = $(foreach name,$(1),--$(shell echo $(name) | tr A-Z_ a-z-) $(call quote,
 # $(call given,NAME...) expands to those variables that are set on make's command line.
 given = $(strip $(foreach name,$(1),$(if $(filter command,$(origin $(name))),$(name))))
 
+# make accepts any variable, so a typo would go unnoticed. It gets only a warning, because the
+# variable may be meant for a program's environment.
+comment_sign := \#
+makefile_words = $(shell sed 's/$(comment_sign).*//' $(MAKEFILE_LIST) | tr -cs 'A-Za-z0-9_-' ' ')
+go_variables = $(shell go env | sed 's/=.*//')
+foreign_variables = $(filter-out REDLOCK_% QUORUMLOCK_% DOCKER_% PATH $(makefile_words),$(call given,$(.VARIABLES)))
+warn_of_typos = $(foreach variable,$(foreign_variables),$(if $(filter $(variable),$(go_variables)),,\
+	$(warning unknown variable $(variable): make help lists the variables)))
+
 out = $(call quote,$(patsubst ~/%,$(HOME)/%,$(OUT)))
 pauses = $(if $(PAUSES),$(call flags,PAUSES))
 properties_env = SEED=$(call quote,$(SEED)) NODES=$(call quote,$(NODES)) OUT=$(out)
