@@ -75,3 +75,13 @@ func TestDoSuggestsFlushingIfThereIsNoReply(t *testing.T) {
 	require.ErrorIs(t, err, chaos.ErrNoReply)
 	assert.ErrorContains(t, err, "flushes its standard output")
 }
+
+func TestDoNamesAFieldOfTheWrongType(t *testing.T) {
+	p, err := start(`sh -c 'read request; echo "$0"; read request' '{"token":"17"}'`, time.Minute)
+	require.NoError(t, err)
+	defer p.stdin.Close()
+
+	_, err = p.do(request{Do: "acquire"})
+
+	assert.ErrorContains(t, err, `the field "token" must be a 64-bit integer, but is a JSON string`)
+}

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"os/exec"
+	"reflect"
 	"strings"
 	"sync"
 	"time"
@@ -101,6 +102,11 @@ func (p *program) readLines(stdout io.Reader) {
 	}
 }
 
+// jsonTypes describes the types of a reply's fields.
+var jsonTypes = map[reflect.Kind]string{
+	reflect.String: "a string", reflect.Bool: "a boolean", reflect.Int64: "a 64-bit integer", reflect.Float64: "a number",
+}
+
 // do sends a request and waits for its reply.
 func (p *program) do(r request) (got reply, err error) {
 	p.mu.Lock()
@@ -113,7 +119,11 @@ func (p *program) do(r request) (got reply, err error) {
 		if !ok {
 			return got, p.failed(r, "it closed its standard output")
 		}
-		if err := json.Unmarshal([]byte(line), &got); err != nil {
+		err := json.Unmarshal([]byte(line), &got)
+		if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && wrong.Field != "" {
+			return got, p.failed(r, "the field %q must be %s, but is a JSON %s in %s",
+				wrong.Field, jsonTypes[wrong.Type.Kind()], wrong.Value, line)
+		} else if err != nil {
 			return got, p.failed(r, "it printed %q instead of a JSON reply; other output belongs on standard error", line)
 		}
 		return got, nil

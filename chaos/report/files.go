@@ -3,6 +3,7 @@ package report
 import (
 	"encoding/json"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 )
@@ -33,9 +34,29 @@ func write(what, path string, data []byte) (err error) {
 	return nil
 }
 
+// readBounded is like os.ReadFile, but refuses a file that is far larger than any results. It also
+// counts the bytes, because a pipe has no size.
+func readBounded(path string) ([]byte, error) {
+	const limit = 256 << 20
+	tooLarge := fmt.Errorf("%s exceeds the limit of %d MiB", path, limit>>20)
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	if info, err := file.Stat(); err == nil && info.Size() > limit {
+		return nil, tooLarge
+	}
+	data, err := io.ReadAll(io.LimitReader(file, limit+1))
+	if len(data) > limit {
+		return nil, tooLarge
+	}
+	return data, err
+}
+
 // load decodes the JSON file at path.
 func load[T any](what, path string) (v T, err error) {
-	data, err := os.ReadFile(path)
+	data, err := readBounded(path)
 	if err != nil {
 		return v, fmt.Errorf("load %s: %w", what, err)
 	}

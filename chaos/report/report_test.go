@@ -102,6 +102,16 @@ func TestSaveLeavesNoPartialFile(t *testing.T) {
 	assert.Len(t, entries, 1, "only the folder may remain")
 }
 
+func TestLoadRefusesAHugeFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "results.json")
+	require.NoError(t, os.WriteFile(path, nil, 0o600))
+	require.NoError(t, os.Truncate(path, 256<<20+1))
+
+	_, err := Load(path)
+
+	assert.ErrorContains(t, err, "limit of 256 MiB")
+}
+
 func TestLoadReportsAMissingFile(t *testing.T) {
 	_, err := Load(filepath.Join(t.TempDir(), "none.json"))
 

@@ -57,7 +57,8 @@ func parseLocks(flags []string) (locks []externalLock, err error) {
 		}
 		words := strings.Fields(command)
 		name := filepath.Base(words[len(words)-1])
-		name = strings.TrimSuffix(name, filepath.Ext(name))
+		name = cmp.Or(strings.TrimSuffix(name, filepath.Ext(name)), "mine") // "go run ." names no file
+		option := cmdline.Setting("LOCK", command)                          // as given, because NAME= does not accept every derived name
 		if match := namedLockPattern.FindStringSubmatch(command); match != nil {
 			name, command = match[1], match[2]
 		}
@@ -67,7 +68,6 @@ func parseLocks(flags []string) (locks []externalLock, err error) {
 			return nil, fmt.Errorf("the lock name %s is already taken: choose another with LOCK='NAME=COMMAND' or --lock 'NAME=COMMAND'", name)
 		}
 		scheme := chaos.Scheme{Name: name, About: "the program " + command, Program: command, Masters: maxMasters}
-		option := cmdline.Setting("LOCK", name+"="+command)
 		locks = append(locks, externalLock{
 			Scheme: scheme,
 			like:   append(onOneMaster, onFiveMasters...),

@@ -14,6 +14,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/live/cluster"
 	"github.com/quorumlock/quorumlock/chaos/scenarios"
+	"github.com/quorumlock/quorumlock/chaos/suite/cmdline"
 )
 
 func TestParseLocksQuotesTheOptionForAShell(t *testing.T) {
@@ -132,4 +133,19 @@ func TestJoinAddsOtherSystemsToTheScenarioThatDefeatsWriteOnlyFencing(t *testing
 
 	assert.Equal(t, chaos.Guards(), joined.Guards("etcd"))
 	assert.True(t, joined.EndsLease, "the scenario must declare that it needs a lease to expire")
+}
+
+func TestReplayCommandSelectsTheSameLock(t *testing.T) {
+	for flag, name := range map[string]string{
+		"python3 MyLock.py": "MyLock", "java Redlock": "Redlock", "go run .": "mine", "PYTHONPATH=. python3 x.py": "x", "a=./b": "a",
+	} {
+		locks, err := parseLocks([]string{flag})
+		require.NoError(t, err)
+
+		selected, err := selection{Options: Options{Scheme: name}, external: locks}.selected()
+
+		require.NoError(t, err)
+		assert.Equal(t, name, selected[0].Name)
+		assert.Equal(t, cmdline.Setting("LOCK", flag), locks[0].option)
+	}
 }
