@@ -46,11 +46,11 @@ func saveMeasurablePlayground(path string, e *play.Engine) error {
 
 // A drawing is what drawing.js measures.
 type drawing struct {
-	Covered, Outside, Distant []string // misplaced labels
-	Notes                     []drawnNote
-	Faults, Keys              []drawnBand
-	Overlaps, Corruptions     int
-	LostUpdate                bool
+	Covered, Outside, Distant     []string // misplaced labels
+	Notes                         []drawnNote
+	Faults, Keys, Requests        []drawnBand
+	Overlaps, Corruptions, Lapses int
+	LostUpdate                    bool
 }
 
 type drawnNote struct {
@@ -81,9 +81,10 @@ func (d drawing) assertAgreesWith(t *testing.T, r *play.Run) {
 	assert.Equal(t, verdict.Overlaps > 0, d.Overlaps > 0, "overlaps")
 	assert.Equal(t, verdict.Corruptions, d.Corruptions, "corruptions")
 	assert.Equal(t, verdict.LostUpdates > 0, d.LostUpdate, "lost updates")
+	assert.False(t, d.Lapses > 0 && len(r.Trace.Keys) == 0, "a client loses a lock that no master had")
 
 	for _, note := range d.Notes {
-		assert.True(t, note.isTrueOf(r), "false note: %+v", note)
+		assert.True(t, note.isTrueOf(r), "false or unknown note: %+v", note)
 	}
 
 	faults := injectedFaults(r)
@@ -93,6 +94,7 @@ func (d drawing) assertAgreesWith(t *testing.T, r *play.Run) {
 	for i, band := range d.Faults {
 		if !strings.Contains(band.Text, "did not happen") {
 			band.assertShows(t, faults[i], r)
+			d.assertOutageIsEmpty(t, band.Lane, faults[i], r)
 		}
 	}
 
@@ -100,9 +102,29 @@ func (d drawing) assertAgreesWith(t *testing.T, r *play.Run) {
 		beginsInside := func(b drawnBand) bool {
 			return b.Lane == key.Lane && b.Left.Latest < key.Left.Earliest && key.Left.Latest < b.Right.Earliest
 		}
-		isDown := func(b drawnBand) bool { return strings.Contains(b.Text, "down") && !b.Smallest && beginsInside(b) }
-		assert.False(t, slices.ContainsFunc(d.Faults, isDown), "a key begins while %s is down", key.Lane)
 		assert.False(t, slices.ContainsFunc(d.Keys[:i], beginsInside), "%s has two keys", key.Lane)
+	}
+}
+
+// assertOutageIsEmpty checks that a dead master shows no key and executes no request, and that a key
+// that survives is shown again.
+func (d drawing) assertOutageIsEmpty(t *testing.T, lane string, fault chaos.Event, r *play.Run) {
+	if fault.FaultName != "kill" && fault.FaultName != "reboot" {
+		return
+	}
+	end := wantEnd(fault, r)
+	isInside := func(at float64) bool { return float64(fault.At) < at && at < float64(end) }
+	overlaps := func(b drawnBand) bool {
+		return b.Lane == lane && max(b.Left.Latest, float64(fault.At)) < min(b.Right.Earliest, float64(end))
+	}
+	liesInside := func(b drawnBand) bool { return b.Lane == lane && isInside(b.Left.Earliest) && isInside(b.Right.Latest) }
+	assert.False(t, slices.ContainsFunc(d.Keys, overlaps), "%s has a key while it is down", lane)
+	assert.False(t, slices.ContainsFunc(d.Requests, liesInside), "%s executes a request while it is down", lane)
+
+	survives := func(k *sim.Key) bool { return k.Master == fault.Actor && k.From < end && end < k.To }
+	if len(d.Keys) > 0 && slices.ContainsFunc(r.Trace.Keys, survives) {
+		returns := func(b drawnBand) bool { return b.Lane == lane && b.Left.isAt(end) }
+		assert.True(t, slices.ContainsFunc(d.Keys, returns), "%s must show its key again", lane)
 	}
 }
 
@@ -124,7 +146,7 @@ func (b drawnBand) assertShows(t *testing.T, fault chaos.Event, r *play.Run) {
 // injectedFaults returns a run's faults in the order in which they are drawn.
 func injectedFaults(r *play.Run) (faults []chaos.Event) {
 	for i, f := range r.Plan.Faults {
-		faults = append(faults, chaos.Event{At: r.Trace.Injected[i], Actor: f.Master, FaultName: f.Fault, Amount: f.Amount})
+		faults = append(faults, chaos.Event{At: wantStart(f, r.Trace.Injected[i], r), Actor: f.Master, FaultName: f.Fault, Amount: f.Amount})
 	}
 	if r.Scenario == "" {
 		return faults
@@ -136,6 +158,19 @@ func injectedFaults(r *play.Run) (faults []chaos.Event) {
 		}
 	}
 	return faults
+}
+
+// wantStart returns the time at which a plan's fault takes effect, which may be its packet's.
+func wantStart(f sim.Injection, injected time.Duration, r *play.Run) time.Duration {
+	effect, target, _ := strings.Cut(f.Fault, "-")
+	for _, p := range r.Trace.Packets {
+		isTarget := p.Client == f.Client && p.Master == f.Master && p.Reply == (target == "reply")
+		isAffected := effect == "late" && p.Takes > f.Amount || effect == "lose" && p.Takes == 0
+		if isTarget && isAffected && p.Sent >= injected {
+			return p.Sent
+		}
+	}
+	return injected
 }
 
 func corrects(e, jump chaos.Event) bool {
@@ -173,7 +208,8 @@ func wantEnd(fault chaos.Event, r *play.Run) time.Duration {
 
 var digits = regexp.MustCompile(`\d+`)
 
-// isTrueOf reports whether the run bears out the cause that n names, if it names one.
+// isTrueOf reports whether the run bears out n. An unknown wording is false, so that rewording a
+// note cannot turn its check off.
 func (n drawnNote) isTrueOf(r *play.Run) bool {
 	says := func(phrases ...string) bool {
 		return slices.ContainsFunc(phrases, func(phrase string) bool { return strings.Contains(n.Text, phrase) })
@@ -218,6 +254,29 @@ func (n drawnNote) isTrueOf(r *play.Run) bool {
 			return (e.Kind == chaos.Read || e.Kind == chaos.Wrote) && e.At <= n.At && e.Token == larger
 		}
 		return stale < larger && hasEvent(refused) && hasEvent(accepted)
+	case says("would lose its"):
+		return hasKey(func(k *sim.Key) bool { return k.Fault != "" })
+	case says("refuses the late grant"):
+		return slices.ContainsFunc(r.Trace.LateGrants, func(g sim.LateGrant) bool { return g.At == n.At })
+	case says("sends write", "write sent"):
+		return slices.ContainsFunc(r.Trace.Packets, func(p sim.Packet) bool { return p.Master == "" && p.Sent == n.At })
 	}
-	return true
+	for wording, isMeant := range eventNotes {
+		if regexp.MustCompile("^(" + wording + ")$").MatchString(n.Text) {
+			return hasEvent(func(e play.Event) bool { return e.At == n.At && isMeant(e) })
+		}
+	}
+	return false
+}
+
+// eventNotes maps the wording of a note to the event that it must stand at.
+var eventNotes = map[string]func(play.Event) bool{
+	`two holders( of slot \d+)?|too many holders`: func(e play.Event) bool { return e.Kind == chaos.Acquired },
+	`token \d+( again(, because .*)?)?`:           func(e play.Event) bool { return e.Kind == chaos.Acquired && e.Token > 0 },
+	`does not get the lock`:                       func(e play.Event) bool { return e.Kind == chaos.Denied },
+	`✉ email \d+`:                                 func(e play.Event) bool { return e.Kind == chaos.Mailed },
+	`overwrites client \d's write(, because .*)?`: func(e play.Event) bool { return e.Lost },
+
+	`the value has changed since its read|another client has read since`:          func(e play.Event) bool { return e.Kind == chaos.Refused },
+	`fails over( to its replica)?|a replica of A becomes master|replica promoted`: func(e play.Event) bool { return e.FaultName == "forget" },
 }

@@ -105,6 +105,11 @@ var decidedRuns = []struct {
 		name: "the reader's late write", address: ownFaults("writes", "1@write:late-write,600ms"),
 		want: []string{"sends write 1", "token 1 is smaller than 2"},
 	},
+	{name: "a delay before the write", address: ownFaults("no-guard", "1@40ms:late-write,200ms"), want: []string{"write delayed"}},
+	{name: "a delay after the write", address: ownFaults("no-guard", "1@500ms:late-write,200ms"), want: []string{"did not happen"}},
+	{name: "a master returns with its key", address: ownFaults("no-guard", "1@40ms:reboot,C,100ms"), want: []string{"down"}},
+	{name: "a master misses the release", address: ownFaults("no-guard", "1@40ms:kill,C,500ms"), want: []string{"down"}},
+	{name: "no lock", address: play.PlanAddress("no-lock any no-guard counter 2x1x300ms 138"), not: []string{"the lock"}},
 	{
 		name: "the reader's pause while acquiring", address: ownFaults("no-guard", "1@2:pause,500ms"),
 		want: []string{"client 1's keys expire", "refuses the late grant"},

@@ -49,11 +49,12 @@ const palette = [
   {name: 'lost packets', master: 'drop', length: 300},
   {name: 'late packet', client: 'late-write', master: 'late-reply', length: 200},
   {name: 'empty restart', master: 'amnesia', length: 0},
-  {name: 'crash', client: 'crash', length: 0},
+  {name: 'crash', client: 'crash', master: 'kill', length: 0},
 ];
 
 let selected = null; // an element of plan.faults
 let drag = null;
+let refusedDrop = ''; // why the last edit did not put a fault where the reader dropped it
 
 const laneOf = (f) => laneAt(f.master || f.client, f.at);
 const kindOf = (f) => kinds[f.kind] ?? [f.kind, 'other'];
@@ -80,6 +81,33 @@ function promotionDuring(f) {
   return ends.find((end) => end && isPromotion(end) && end.at < f.at + f.length);
 }
 
+// These faults wait for the next packet of a certain kind.
+const nextPacket = {
+  'late-write': (p) => run.Events.some((e) => carriesWrite(p, e)),
+  'late-request': (p) => !p.Reply,
+  'late-reply': (p) => p.Reply,
+  'lose-request': (p) => !p.Reply && !p.Takes,
+  'lose-reply': (p) => p.Reply && !p.Takes,
+};
+
+// awaitPacket records when such a fault meets its packet, or that it never does.
+function awaitPacket(f) {
+  const maxPackets = 4000; // as in trace.go
+  const packets = run.Trace.Packets ?? [];
+  const isOnLink = (p) => p.Client === f.client && p.Master === f.master;
+  const isAffected = (p) => ms(p.Sent) >= f.at && ms(p.Takes) >= f.length && nextPacket[f.kind](p);
+  const packet = packets.filter(isOnLink).find(isAffected);
+  f.sent = packet && ms(packet.Sent);
+  f.missed = !packet && packets.length < maxPackets;
+}
+
+// bandStart returns the time at which a fault takes effect. A fault that is being moved follows the
+// pointer instead.
+function bandStart(f) {
+  const isMoving = drag?.fault === f && drag.moved && !drag.resizes;
+  return isMoving ? f.at : f.sent ?? f.at;
+}
+
 // plannedBand returns the times and the labels with which a plan's fault is drawn.
 function plannedBand(f) {
   const promotion = promotionDuring(f);
@@ -87,7 +115,8 @@ function plannedBand(f) {
   const labels = labelsOf(f);
   if (instantaneous.includes(f.kind)) return {at: f.at, to: f.at, labels};
   if (permanent.includes(f.kind)) return {at: f.at, to: f.missed ? f.at : Infinity, labels};
-  return {at: f.at, to: f.at + Math.abs(f.length), labels, hasGrip: !!f.length};
+  const at = bandStart(f);
+  return {at, to: at + Math.abs(f.length), labels, hasGrip: !!f.length};
 }
 
 // placeFaults returns the faults to draw, each with its box and label. A plan's fault takes up a
@@ -140,9 +169,9 @@ function drawFaults(faults) {
     const {left, width, label, labelLeft} = f.box;
     e.style.cssText = `left: ${left}px; top: ${f.top}px; width: ${width}px; height: ${faultRow() - 2}px; --fault: var(--${kindOf(f)[1]}, var(--other))`;
     e.fault = f;
-    e.dataset.at = f.at;
+    e.dataset.at = bandStart(f);
     e.disabled = !!plan.scenario;
-    e.ariaLabel = e.title = `${titleOf(laneOf(f))}: ${label}, at ${duration(f.at)}`;
+    e.ariaLabel = e.title = `${titleOf(laneOf(f))}: ${label}, at ${duration(bandStart(f))}`;
     e.classList.toggle('p-selected', f === selected);
     e.classList.toggle('p-missed', !!f.missed);
     text.textContent = label;
@@ -184,6 +213,24 @@ function moveInto(f, lane) {
   const kind = staysOnItsSide ? f.kind : counterparts?.[side];
   const name = isMaster(lane) ? lane[0] : lane; // a plan calls master A's successor A, too
   if (kind) Object.assign(f, {kind, master: '', [side]: name});
+  // A client stays dead, but a master restarts.
+  if (kind === 'crash') f.length = 0;
+  if (kind === 'kill') f.length ||= 300;
+}
+
+// undoMisplacedDrop takes back a drag whose fault cannot occur in the lane where it was dropped, and
+// returns the reason. Otherwise the fault would stay in a lane that the pointer had merely crossed.
+function undoMisplacedDrop({fault, lane, adds, resizes, original}) {
+  const mayStay = lane ? laneOf(fault) === lane : !adds;
+  if (resizes || mayStay) return '';
+  let reason = 'faults happen only in the lanes of masters and clients';
+  if (lane && lane !== 'resource') reason = `it needs the lane of a ${fault.master ? 'master' : 'client'}`;
+  if (adds) {
+    removeFault();
+    return `"${adds.name}" was not added, because ${reason}.`;
+  }
+  Object.assign(fault, original);
+  return `The fault was not moved, because ${reason}.`;
 }
 
 // addFault adds a fault in the middle of the first holder's work, preferring a lane that has no
@@ -231,11 +278,12 @@ function writeTime(f, {writes}) {
 addEventListener('pointermove', (event) => {
   if (event.pointerId !== drag?.pointer) return;
   const {x, y} = pointOf(event), lane = drag.lanes.find((l) => l.top <= y && y < l.top + l.height)?.name;
+  drag.lane = lane;
   drag.moved ||= Math.hypot(x - drag.from.x, y - drag.from.y) > 3;
   if (!drag.moved || !drag.fault && !lane) return;
   const f = drag.fault ??= addFault(drag.adds), edge = drag.adds ? x : drag.edge + x - drag.from.x;
   if (drag.resizes) {
-    resize(f, axis.time(edge) - f.at);
+    resize(f, axis.time(edge) - bandStart(f));
   } else {
     moveInto(f, lane);
     const write = f.master ? NaN : writeTime(f, drag);
@@ -249,10 +297,11 @@ for (const end of ['pointerup', 'pointercancel']) {
   addEventListener(end, (event) => {
     if (event.pointerId !== drag?.pointer) return;
     const {fault, moved} = drag;
+    const refusal = fault && moved ? undoMisplacedDrop(drag) : '';
     drag = null;
     $('result').style.height = '';
     if (!fault) return;
-    if (moved) edited();
+    if (moved) edited(refusal);
     else draw();
     focusFault();
   });
@@ -260,7 +309,8 @@ for (const end of ['pointerup', 'pointercancel']) {
 
 $('faults').addEventListener('pointerdown', (event) => {
   const f = selected = event.target.closest('button').fault, resizes = event.target.matches('.p-grip');
-  startDrag(event, {fault: f, client: f.client, resizes, edge: axis.x(f.at + (resizes ? Math.abs(f.length) : 0))});
+  const edge = axis.x(bandStart(f) + (resizes ? Math.abs(f.length) : 0));
+  startDrag(event, {fault: f, original: {...f}, client: f.client, resizes, edge});
 });
 
 $('faults').addEventListener('focusin', (event) => {

@@ -218,7 +218,7 @@ function drawNotes(notes) {
     if (lanes.has(note.lineTo)) line('p-lease', note.at, rulerHeight, note.at, lanes.get(note.lineTo).y + 10, note.lineTo);
     note.lines.forEach((text, i) => {
       const attributes = {x: (note.left + note.right) / 2, y: note.top + 11 + i * noteRow, style: note.style, 'data-at': note.at};
-      shape('text', 'p-note', attributes, text);
+      shape('text', 'p-note', {...attributes, 'data-line': i}, text);
     });
   }
 }

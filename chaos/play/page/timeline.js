@@ -6,6 +6,7 @@ const rulerHeight = 24;
 let axis; // x(time), time(x), width and ticks
 let lanes; // maps a lane's name to its top, its height and the y coordinate of its line
 let stays; // intervals that clients spent in the critical section
+let outages; // intervals in which a master was down
 
 const isMaster = (name) => /^[A-Z]/.test(name);
 const titleOf = (name) => name === 'resource' ? 'database' : `${isMaster(name) ? 'master' : 'client'} ${name}`;
@@ -120,6 +121,7 @@ function spans(kind, ...ends) {
 // leaseOf returns the time at which a holder lost its quorum, or would have lost it had it not
 // released the lock after its work. It also returns whether that happened, and which key decided it.
 function leaseOf(stay) {
+  if (!run.keys.length) return {lease: Infinity}; // a lock that uses no master has nothing to lose
   const keys = run.keys.filter((k) => k.client === stay.actor && k.from <= stay.to && k.to > stay.at);
   const releasedAfterWork = (k) => k.deletedBy === k.client && k.to > stay.to;
   const plannedEnd = (k) => releasedAfterWork(k) ? k.expires : k.to;
@@ -142,8 +144,9 @@ function quorumEnd(keys, start, endOfKey) {
 const endsEarly = ({lease, lastKey}) => !!lastKey?.fault || lease < lastKey?.expires;
 
 // delayOf returns the packet that carried e, if e is a write that the network delayed.
-const delayOf = (e) => (e.op ?? e.kind) === 'wrote' &&
-  run.Trace.Packets?.find((p) => !p.Master && !p.Reply && p.Client === e.actor && p.Sent + p.Takes === e.at_ns && isLate(p));
+const delayOf = (e) => isWrite(e) && run.Trace.Packets?.find((p) => carriesWrite(p, e) && isLate(p));
+const isWrite = (e) => (e.op ?? e.kind) === 'wrote';
+const carriesWrite = (p, e) => isWrite(e) && !p.Master && !p.Reply && p.Client === e.actor && p.Sent + p.Takes === e.at_ns;
 const isLate = (packet) => ms(packet.Takes) > 5;
 
 const shape = (tag, kind, attributes, text) => add($('picture'), tag, {class: kind, ...attributes}, text);
@@ -168,6 +171,7 @@ function draw() {
   ruler.font = `600 11.5px ${getComputedStyle($('picture')).fontFamily}`;
   if (!drag) axis = newAxis(); // the axis must not shift under the pointer
   stays = spans('acquired', 'left').map((stay) => ({...stay, ...leaseOf(stay)}));
+  outages = findOutages();
   const faults = placeFaults(), notes = placeNotes(allNotes());
   lanes = newLanes(faults, notes);
   drawFrame();
@@ -209,12 +213,35 @@ function drawFrame() {
   });
 }
 
+function findOutages() {
+  const killsMaster = (e) => e.kind === 'began' && ['kill', 'reboot'].includes(e.fault_name);
+  return run.Events.filter(killsMaster).map((e) => {
+    const restart = e.amount_ns ? ms(e.at_ns + e.amount_ns) : Infinity; // a script has an event for it
+    return {lane: laneAt(e.actor, e.at), from: e.at, to: Math.min(restart, endOf(e)?.at ?? Infinity)};
+  });
+}
+
+// isDown reports whether a lane's master is down at any time from one moment to another.
+const isDown = (lane, from, to = from) => outages.some((o) => o.lane === lane && o.from <= to && from < o.to);
+
+// partsWhileUp returns the parts of a key's life in which its master is running. The trace keeps a
+// dead master's key, because the master may return with its data.
+function partsWhileUp(key) {
+  const parts = [];
+  let {from} = key;
+  for (const outage of outages.filter((o) => o.lane === key.lane)) {
+    parts.push({...key, from, to: Math.min(outage.from, key.to)});
+    from = Math.max(from, outage.to);
+  }
+  return [...parts, {...key, from}].filter((part) => part.from < part.to);
+}
+
 // drawMasters draws the keys, the arrival of each request, and the lost packets.
 function drawMasters() {
   // If clients can share the lock, each has its own strip of the lane.
   const several = optionOf('scheme', plan.scheme).dataset.several === 'true';
   const height = several ? 15 / plan.clients : 10;
-  for (const k of run.keys.filter((key) => lanes.has(key.lane))) {
+  for (const k of run.keys.filter((key) => lanes.has(key.lane)).flatMap(partsWhileUp)) {
     const offset = several ? (k.client - .5) * height - 7.5 : 0;
     band('p-stored', k.from, k.to, lanes.get(k.lane).y + offset, height, k.client);
   }
@@ -223,7 +250,8 @@ function drawMasters() {
     if (x > axis.width - padding) continue;
     const {y} = lanes.get(peerLane(p));
     const style = colorOf(p.Client);
-    if (!p.Takes) {
+    const meetsDeadMaster = !p.Reply && isDown(peerLane(p), ms(p.Sent), ms(p.Sent + p.Takes));
+    if (!p.Takes || meetsDeadMaster) {
       shape('text', 'p-lost', {x, y: y + 5, style}, '×');
     } else if (p.Master && !p.Reply) {
       shape('circle', 'p-request', {cx: axis.x(ms(p.Sent + p.Takes)), cy: y, r: 2.5, style});
@@ -248,7 +276,8 @@ function drawLatePackets() {
 // stayLabel returns the longest description of a grant that fits into its bar, if any does.
 function stayLabel(stay) {
   const room = axis.x(Math.min(stay.to, stay.lease)) - axis.x(stay.at);
-  const what = stay.reader ? 'reader' : stay.limit && stay.slot !== -1 ? `slot ${stay.slot ?? 0}` : 'holds the lock';
+  const plain = {'no-lock': 'works', 'local-mutex': 'holds its own mutex'}[plan.scheme] ?? 'holds the lock';
+  const what = stay.reader ? 'reader' : stay.limit && stay.slot !== -1 ? `slot ${stay.slot ?? 0}` : plain;
   return (stay.token ? [`${what}, token ${stay.token}`, `token ${stay.token}`] : [what]).find((text) => widthOf(text) <= room + padding / 2);
 }
 
@@ -358,6 +387,7 @@ function stateOf(name, index, now) {
     const seen = past.findLast((e) => e.kind === 'read' || e.kind === 'wrote');
     return seen ? `${seen.slot ? `slot ${seen.slot}:` : 'value'} ${seen.value ?? 0}` : '';
   }
+  if (isDown(name, now)) return 'down';
   if (isMaster(name)) {
     const stored = run.keys.filter((k) => k.lane === name && k.from <= now && now < k.to);
     return stored.length ? `held by ${stored.map((k) => k.client)}` : 'no key';

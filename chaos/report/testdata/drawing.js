@@ -45,12 +45,18 @@ window.measureDrawing = async (address, labelSelector) => {
     return Math.max(boxOf(e).left - x, x - boxOf(e).right) > 81;
   };
 
+  // A long note continues in the next elements.
+  const wholeText = ({textContent, nextSibling}) =>
+    nextSibling?.dataset.line > 0 ? `${textContent} ${wholeText(nextSibling)}` : textContent;
+
   const isShared = $('scheme').selectedOptions[0].dataset.several === 'true';
   return {
     covered,
     outside: labels.filter(isOutside).map((label) => label.text),
     distant: all('.p-op, .p-note').filter(isDistant).map((e) => e.textContent),
-    notes: all('.p-note').map((e) => ({text: e.textContent, lane: laneOf(e), at: Math.round(e.dataset.at * 1e6)})),
+    notes: all('.p-note[data-line="0"]').map((e) => ({text: wholeText(e), lane: laneOf(e), at: Math.round(e.dataset.at * 1e6)})),
+    requests: all('.p-request').map(bandOf),
+    lapses: all('.p-lapsed').length,
     faults: all('.p-fault').map(bandOf),
     keys: isShared ? [] : all('.p-stored').map(bandOf),
     overlaps: all('.p-clash').length,
