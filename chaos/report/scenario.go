@@ -47,10 +47,12 @@ func (g grid) guardSentences(fault string) (all []string) {
 	var untried []string
 	for _, guard := range chaos.AllGuards() {
 		var outcomes groups
-		var omitted, clauses []string
+		var omitted, impossible, clauses []string
 		for _, scheme := range g.schemes {
 			if c, ok := g.cells[gridKey{fault, scheme, guard}]; ok {
 				outcomes.add(c.predicate(), scheme)
+			} else if slices.ContainsFunc(g.at(fault, scheme), Cell.impossible) {
+				impossible = append(impossible, scheme)
 			} else if len(g.at(fault, scheme)) > 0 {
 				omitted = append(omitted, scheme)
 			}
@@ -67,6 +69,9 @@ func (g grid) guardSentences(fault string) (all []string) {
 		text := fmt.Sprintf("With %s, %s.", guardPhrases[guard], strings.Join(clauses, "; "))
 		if len(omitted) > 0 {
 			text += " Not tried with " + englishList(omitted) + "."
+		}
+		if len(impossible) > 0 {
+			text += " It is " + notPossible + " with " + englishList(impossible) + "."
 		}
 		all = append(all, text)
 	}

@@ -15,7 +15,6 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
 	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
-	"github.com/quorumlock/quorumlock/chaos/suite/progress"
 )
 
 // DefaultPauses is how long a complete run measures process pauses in each state, idle and busy.
@@ -30,8 +29,8 @@ func (sel selection) measureClaims(ctx context.Context, w io.Writer, pool *maste
 	}
 	if complete || sel.Pauses > 0 {
 		perState := cmp.Or(sel.Pauses, DefaultPauses)
-		defer progress.Start(w, func(took time.Duration) string {
-			return fmt.Sprintf("measuring pauses, about %v left", max(2*perState-took, 0).Round(time.Second))
+		defer startProgress(w, func(took time.Duration) string {
+			return fmt.Sprintf("measuring this machine's pauses for another %v", max(2*perState-took, 0).Round(time.Second))
 		})()
 		results.Pauses = live.MeasurePauses(ctx, perState)
 	}
@@ -44,6 +43,7 @@ func measureDisk(ctx context.Context, w io.Writer, pool *masters.Pool) (all []re
 	if pool.IsExisting() || pool.String() == embedded.Kind.String() {
 		return nil
 	}
+	defer startProgress(w, func(time.Duration) string { return "measuring the cost of persistence" })()
 	for _, scheme := range schemes.All() {
 		if slices.Contains(report.Compared(), scheme.Name) {
 			costs, err := live.MeasureDisk(ctx, live.Run{Pool: pool, Scheme: scheme})

@@ -19,7 +19,6 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live"
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/report"
-	"github.com/quorumlock/quorumlock/chaos/suite/progress"
 )
 
 // measure takes the measurements for each run's scheme. Latency and throughput are measured first,
@@ -29,9 +28,8 @@ func measure(ctx context.Context, w io.Writer, runs []live.Run, jobs int, down, 
 	var done atomic.Int64
 	// Each run has two steps: latency and throughput, then masters down and failover.
 	steps := int64(2 * len(runs))
-	defer progress.Start(w, func(took time.Duration) string {
-		return fmt.Sprintf("measurements: %d of %d, about %s left",
-			done.Load(), steps, progress.Left(took, done.Load(), steps))
+	defer startProgress(w, func(time.Duration) string { // the measurements are too uneven for an estimate
+		return fmt.Sprintf("measuring speed and failovers, %d of %d done", done.Load(), steps)
 	})()
 	all := make([]report.Measures, len(runs))
 	step := func(i int, measurements ...live.Measurement) error {

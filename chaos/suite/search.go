@@ -70,14 +70,16 @@ func (s Search) Run(ctx context.Context, w io.Writer, cells []sim.Cell, record *
 	// cost of a few tens of megabytes.
 	defer debug.SetGCPercent(debug.SetGCPercent(1000))
 	var state sim.Progress
-	defer progress.Start(w, func(took time.Duration) string {
-		done, all := state.Done.Load(), state.Work.Load()
+	defer startProgress(w, func(took time.Duration) string {
+		left := progress.Left(took, state.Done.Load(), state.Work.Load())
+		if _, isStep := w.(*stepWriter); isStep {
+			return fmt.Sprintf("searched %d simulated runs, about %s left in this step", state.Schedules.Load(), left)
+		}
 		fault := "all faults"
 		if now := state.Fault.Load(); now != nil {
 			fault = *now
 		}
-		return fmt.Sprintf("searching the simulation: %s, %d schedules so far, about %s left",
-			fault, state.Schedules.Load(), progress.Left(took, done, all))
+		return fmt.Sprintf("searching %s: %d schedules, about %s left", fault, state.Schedules.Load(), left)
 	})()
 	searched := 0
 	for cell, found := range sim.SearchAll(ctx, cells, budget, &state) {

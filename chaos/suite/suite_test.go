@@ -4,9 +4,13 @@ package suite
 
 import (
 	"os"
+	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/redis/go-redis/v9/logging"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
@@ -56,5 +60,20 @@ func TestRecordHasEachCompletedRunOnceWheneverTheSuiteStops(t *testing.T) {
 		s.addCompleted(&record)
 
 		require.Len(t, record.In(report.Live).Cells, 1, name)
+	}
+}
+
+func TestProgressNamesTheStepAndCountsOnlyStepsThatRun(t *testing.T) {
+	for scenario, want := range map[string]string{"": "step 1 of 4: busy\n", "gc-pause": "step 1 of 1: busy\n"} {
+		synctest.Test(t, func(t *testing.T) {
+			var out strings.Builder
+			sel := selection{Options: Options{Scenario: scenario, Schedules: 1, ShowTable: func(Record) error { return nil }}}
+
+			stop := startProgress(&stepWriter{&out, 1, sel.steps()}, func(time.Duration) string { return "busy" })
+			time.Sleep(15 * time.Second)
+			stop()
+
+			assert.Equal(t, want, out.String())
+		})
 	}
 }

@@ -157,3 +157,10 @@ func TestEndWithVerdictIsInconclusiveIfNothingWasSelectedForTheLock(t *testing.T
 	assert.Equal(t, status(inconclusive), err)
 	assert.Contains(t, out.String(), "need a lock with tokens")
 }
+
+func TestCountCombinationsCallsNoImpossibleOneRun(t *testing.T) {
+	impossible := report.Cell{World: report.Live, Verdict: chaos.Inconclusive, Expected: chaos.Inconclusive, Why: "no replicas"}
+	results := report.Results{Cells: []report.Cell{{World: report.Live}, impossible, impossible, {World: report.Sim}}}
+
+	assert.Equal(t, "1 combination run, 2 not possible, 1 searched in simulation", countCombinations(results))
+}
