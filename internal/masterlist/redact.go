@@ -7,20 +7,20 @@ import (
 	"strings"
 )
 
-// credentials matches the parts of a URL that may contain a password, even if the URL is malformed.
-var credentials = []*regexp.Regexp{
-	regexp.MustCompile(`(?s)://(.*@)`),
-	regexp.MustCompile(`(?is)[?&]\w*password(=.+)`),
-}
+// credentials matches a URL that may contain a password, even if it is malformed or has no scheme.
+// One of its groups captures the part to hide.
+var credentials = regexp.MustCompile(`(?is)(?:://|^:)(.*(?:@|password=).*)|[?&]\w*password(=.+)`)
 
 // RedactArguments removes the passwords in a command's arguments from text, such as an error that
 // quotes a misplaced URL.
 func RedactArguments(text string, args []string) string {
 	for _, arg := range args {
-		for _, pattern := range credentials {
-			if match := pattern.FindStringSubmatch(arg); match != nil {
-				quoted := strconv.Quote(match[1])
-				text = strings.NewReplacer(quoted[1:len(quoted)-1], "...", match[1], "...").Replace(text)
+		if match := credentials.FindStringSubmatch(arg); match != nil {
+			secret := match[1] + match[2]
+			quoted := strconv.Quote(secret)
+			text = strings.NewReplacer(quoted[1:len(quoted)-1], "...", secret, "...").Replace(text)
+			if flag, _, _ := strings.Cut(arg, "="); arg[0] == '-' && strings.Contains(flag, "://") {
+				text = strings.ReplaceAll(text, flag, "...") // an unknown flag is quoted up to its first "="
 			}
 		}
 	}

@@ -166,6 +166,8 @@ func URLsWithPassword(addr, password string) []string {
 		"valkey://" + addr + "/?password=" + password,
 		"redis://" + addr + "?master_name=m&password=" + password,
 		"rediss://user:" + password + `,"x@` + addr + "/",
+		"redis://" + addr + "?master_name=m&password=x@" + password,
+		"redis://:" + password + "==@" + addr,
 		addr + "?master_name=m&password=" + password,
 	}
 }
