@@ -83,9 +83,14 @@ func (t Table) Grid() Grid {
 		add("two holders per year", func(c column) string { return n.perYear(c) })
 	}
 	g.Notes = n.notes()
-	byDefault, withSetting := n.per100([]Row{SentinelRow()}, Cut), n.per100([]Row{minReplicasSentinel()}, Cut)
+	advised := n.withProposedLease(minReplicasSentinel())
+	byDefault, withSetting := n.per100([]Row{SentinelRow()}, Cut), advised.per100([]Row{minReplicasSentinel()}, Cut)
 	if byDefault != withSetting {
-		g.Notes = append(g.Notes, fmt.Sprintf("With min-replicas-to-write, Sentinel's %s becomes %s.", byDefault, withSetting))
+		setting := "min-replicas-to-write"
+		if advised.Lease != n.Lease {
+			setting += " and a " + Duration(advised.Lease) + " lease"
+		}
+		g.Notes = append(g.Notes, fmt.Sprintf("With %s, Sentinel's %s becomes %s for a partition.", setting, byDefault, withSetting))
 	}
 	if n.Pause >= n.Lease && n.Risk(MastersRow(1), Pause).DoubleRuns == 0 {
 		g.Notes = append(g.Notes, n.aboutUnnoticedPause())
