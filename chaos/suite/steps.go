@@ -28,9 +28,13 @@ func (sel selection) steps() int {
 	return n
 }
 
-func beginStep(w io.Writer) {
-	if s, ok := w.(*stepWriter); ok {
+// beginStep announces the next step, unless the run has no other.
+func beginStep(w io.Writer, title string) {
+	if s, ok := w.(*stepWriter); ok && s.step < s.steps {
 		s.step++
+		if s.steps > 1 {
+			fmt.Fprintf(w, "step %d of %d: %s\n", s.step, s.steps, title)
+		}
 	}
 }
 

@@ -51,7 +51,7 @@ func saveReport(ctx context.Context, w io.Writer, path string, r report.Results,
 	if os.Getenv(playgroundVar) == "0" || ctx.Err() != nil {
 		return nil
 	}
-	fmt.Fprintf(w, "You can open %s now. Compiling its playground (this takes about a minute the first time).\n", path)
+	fmt.Fprintf(w, "You can open %s now.\nCompiling its playground (this takes about a minute the first time).\n", path)
 	engine, err := buildEngine(ctx, w)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "The report has no playground:", err)
