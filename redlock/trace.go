@@ -20,7 +20,7 @@ type Op = transport.Op
 // although the lock's context is still canceled on time. A callback must not wait for Extend or
 // Release on that lock. Durations are measured on the client's clock. Rolling back a failed attempt
 // triggers only Refused and CleanedUp. If a callback panics in an acquiring call, the client
-// releases the lock.
+// releases the lock, and the panic continues.
 //
 // If a caller's context is done before the masters have had time to reply, the call's error also
 // matches [ErrNoQuorum]. The error that a trace receives does not, so that healthy masters raise no

@@ -55,8 +55,8 @@ func beforeExtension(s *chaos.Script) (one, two *chaos.Client) {
 	two.Acquire()
 	two.Extend()
 	two.Leave()
-	// A built-in client is paused before it checks its lease, so it would not send a late extension
-	// at all. A lock program has already sent its request, which the network holds back.
+	// A built-in client is paused before it checks its lease, so it sends a late extension only if
+	// its clock is slow. A lock program has already sent its request, which the network holds back.
 	if isProgram := s.Extends(); !isProgram {
 		one.SetClockRate(0.25)
 		s.Note("client 1 will still consider its lease valid, so only the masters can refuse its extension")

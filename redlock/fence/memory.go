@@ -85,8 +85,8 @@ func (g *Guards) guard(resource string) *Guard {
 // zero T. A Value is safe for concurrent use and must not be copied after first use.
 //
 // If T is a string or slice type, the Value stores a copy. Callers must not modify a slice returned
-// by Read, or anything else that a T points to. They may append to that slice, but must copy a
-// slice inside a struct or map first.
+// by Read, or anything else that a T points to. Appending to that slice is safe, but appending to a
+// slice inside a struct or map is not.
 type Value[T any] struct {
 	guard Guard
 	value T
