@@ -34,6 +34,6 @@ func TestExpectedOfSoakNeedsCASForALockWithoutTokens(t *testing.T) {
 	for _, guard := range chaos.AllGuards() {
 		holds := ExpectedOfSoak("redlock-naive", guard) == chaos.Holds
 
-		assert.Equal(t, guard == chaos.GuardCAS, holds, guard)
+		assert.Equal(t, guard == chaos.GuardCAS, holds, "guard %s", guard)
 	}
 }
