@@ -86,6 +86,9 @@ func (g grid) worst(scheme string) (broke tally, check string) {
 	if len(parts) == 0 && broke.reached > 0 {
 		return broke, "the lock alone, in these scenarios"
 	}
+	if len(parts) == 0 && len(faults[notPossible]) > 0 {
+		return broke, notPossible
+	}
 	return broke, cmp.Or(strings.Join(parts, "; "), notTried)
 }
 
