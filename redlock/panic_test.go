@@ -45,8 +45,7 @@ func TestAcquiringCallKeepsNoLockWhicheverCallbackPanics(t *testing.T) {
 							synctest.Wait()
 							assertNoQueues(t, client)
 							for _, name := range []string{"a", "b", "y", "z"} {
-								keys := m.held(name) + m.held(transport.SlotKey(name, 0)) + m.held(transport.SlotKey(name, 1))
-								assert.Zero(t, keys, "keys of lock %s", name)
+								assertNoHolder(t, m, name)
 							}
 						}
 					}()
@@ -57,6 +56,15 @@ func TestAcquiringCallKeepsNoLockWhicheverCallbackPanics(t *testing.T) {
 				}))
 			}
 		}
+	}
+}
+
+// assertNoHolder checks both slots of a lock on the only master. Slot 0 is an ordinary lock's key.
+func assertNoHolder(t *testing.T, m *memoryMasters, name string) {
+	t.Helper()
+	for slot := range 2 {
+		holder, _, _ := m.masters[0].Store(name).Get(transport.SlotKey(name, slot), m.now())
+		assert.Empty(t, holder, "the holder of slot %d of lock %s", slot, name)
 	}
 }
 

@@ -138,13 +138,15 @@ func TestAcquireOvertakesAWaiterForASlotOnlyIfItHasNoTimeToQueue(t *testing.T) {
 }
 
 // Both slots become free together. Another client takes the second slot just as it is offered.
+// There is only one master, because others could grant the request while m.before is still running.
 func TestCallerThatLosesAnOfferedSlotKeepsWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m, client := clientInMemory(t, redlock.WithSlots(2))
+		m := newMemoryMasters(1)
+		client := m.client(t, redlock.WithSlots(2))
 		var stolen atomic.Bool
 		m.before = func(r request) {
 			if isOffer := r.Op == transport.OpAcquire && r.OnlySlot; isOffer && !stolen.Swap(true) {
-				m.putOnAll(transport.SlotKey("lock", int(r.Slot)), "another client")
+				m.putSlot(int(r.Slot), "another client", 0)
 			}
 		}
 		mustAcquire(t, client, "lock")
