@@ -84,13 +84,20 @@ func (e *Elector) lead(ctx context.Context, locks *redlock.Client, name string, 
 		<-ctx.Done()
 		return nil
 	}
-	// If IsLeader waited beyond a refusal, it would repeat a run that the old leader has just
-	// finished. So the first call does not wait for the lock, and the loop reports any lasting error.
-	if err := locks.Lead(ctx, name, serve, append(opts, redlock.WithMaxWait(0))...); !errors.Is(err, redlock.ErrInvalid) {
+	// With a canceled context, Lead only checks the options, including the one that is replaced next.
+	canceled, cancel := context.WithCancel(ctx)
+	cancel()
+	err := locks.Lead(canceled, name, serve, append(opts, redlock.WithTrace(&redlock.Trace{}))...)
+	if !errors.Is(err, redlock.ErrInvalid) {
+		// If IsLeader waited beyond a refusal, it would repeat a run that the old leader has just
+		// finished. So this call does not wait for the lock, and the loop reports any lasting error.
+		err = locks.Lead(ctx, name, serve, append(opts, redlock.WithMaxWait(0))...)
 		endStartup()
 	}
 	for backoff := time.Second; ; backoff = min(2*backoff, maxBackoff) {
-		err := locks.Lead(ctx, name, serve, opts...)
+		if ctx.Err() == nil {
+			err = locks.Lead(ctx, name, serve, opts...)
+		}
 		logFault(ctx, err)
 		if ctx.Err() != nil || errors.Is(err, redlock.ErrInvalid) {
 			err = errors.Join(ErrNotLeader, err)

@@ -133,6 +133,31 @@ func TestIsLeaderBoundsItsWaitForASlowAttempt(t *testing.T) {
 	}
 }
 
+// The first attempt replaces this option, but the later ones need it.
+func TestElectorRefusesAnInvalidMaxWaitBeforeItLeads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		elector := gocronlock.StartElector(t.Context(), redlocktest.New(t).Client, "leader", redlock.WithMaxWait(-time.Second))
+		defer elector.Close()
+
+		assert.ErrorIs(t, elector.IsLeader(t.Context()), redlock.ErrInvalid)
+	})
+}
+
+func TestElectorThatLeadsUntilCloseTracesOneAcquisition(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var results []error
+		trace := &redlock.Trace{Acquiring: func(context.Context, string) func(redlock.Token, error) {
+			return func(_ redlock.Token, err error) { results = append(results, err) }
+		}}
+		elector := gocronlock.StartElector(t.Context(), redlocktest.New(t).NewClient(redlock.WithTrace(trace)), "leader")
+		require.NoError(t, elector.IsLeader(t.Context()))
+
+		require.NoError(t, elector.Close())
+
+		assert.Equal(t, []error{nil}, results)
+	})
+}
+
 // testenv.Reused overwrites the name's bytes after the call, as some web frameworks do.
 func TestElectorCopiesItsName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
