@@ -55,7 +55,7 @@ func run(args []string) int {
 	defer stop()
 	ctx, out := watchOutput(ctx, os.Stdout)
 	root := rootCommand()
-	root.SetArgs(masterlist.RedactHelpTopics(args))
+	root.SetArgs(masterlist.RedactForCobra(args))
 	root.SetOut(out)
 	err := root.ExecuteContext(ctx)
 	var s status

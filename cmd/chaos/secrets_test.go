@@ -24,6 +24,7 @@ func TestOutputOmitsThePasswordOfAMisplacedURL(t *testing.T) {
 		"run --nodes URL", "soak --nodes=URL,URL", "report URL", "merge URL",
 		"run --jobs URL", "run --scenario URL", "run --scheme URL", "run --guard URL", "run --resource URL",
 		"search --shard URL", "odds --lease URL", "odds --rate URL", "odds --preset URL",
+		"run --verbose=URL", "__complete run --jobs URL x",
 	}
 	for _, url := range testnet.URLsWithPassword(testnet.Serve(t, testnet.RepeatCommands), secret) {
 		for _, line := range lines {

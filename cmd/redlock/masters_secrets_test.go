@@ -211,6 +211,7 @@ func TestOutputOmitsThePasswordOfAMisplacedURL(t *testing.T) {
 		"doctor --masters URL", "doctor --masters URL,URL", "doctor --to URL", "list --masters=URL",
 		"doctor --masters-file URL", "doctor --to-file URL", "doctor --password-file URL", "doctor --tls-ca URL",
 		"read --token 1 URL", "doctor --ttl URL", "doctor --quorum=URL", "run --key k --wait URL true", "revoke k --token URL",
+		"doctor --json=URL", "__complete run --ttl URL x",
 	}
 	for _, url := range testnet.URLsWithPassword(addr, secret) {
 		for _, line := range lines {

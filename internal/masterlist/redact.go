@@ -8,18 +8,19 @@ import (
 )
 
 // credentials matches a URL that may contain a password, even if it is malformed or has no scheme.
-// One of its groups captures the part to hide.
-var credentials = regexp.MustCompile(`(?is)(?:://|^:)(.*(?:@|password=).*)|[?&]\w*password(=.+)`)
+// One of its groups captures the part to hide. An argument with a scheme matches the first line.
+var credentials = regexp.MustCompile(`(?is)^.*?://(.*(?:@|password=).*)` +
+	`|:(.*@.*)|[?&]\w*password(=.+)`)
 
 // RedactArguments removes the passwords in a command's arguments from text, such as an error that
 // quotes a misplaced URL.
 func RedactArguments(text string, args []string) string {
 	for _, arg := range args {
 		if match := credentials.FindStringSubmatch(arg); match != nil {
-			secret := match[1] + match[2]
+			secret := strings.Join(match[1:], "")
 			quoted := strconv.Quote(secret)
 			text = strings.NewReplacer(quoted[1:len(quoted)-1], "...", secret, "...").Replace(text)
-			if flag, _, _ := strings.Cut(arg, "="); arg[0] == '-' && strings.Contains(flag, "://") {
+			if flag, _, _ := strings.Cut(arg, "="); arg[0] == '-' && strings.Contains(flag, ":") {
 				text = strings.ReplaceAll(text, flag, "...") // an unknown flag is quoted up to its first "="
 			}
 		}
@@ -27,11 +28,12 @@ func RedactArguments(text string, args []string) string {
 	return text
 }
 
-// RedactHelpTopics returns args, without passwords if they call the help command. That command
-// prints an unknown topic itself instead of returning an error.
-func RedactHelpTopics(args []string) []string {
+// RedactForCobra returns args, without passwords if they call one of cobra's own commands for help
+// and completion. Those print an invalid argument themselves instead of returning an error.
+func RedactForCobra(args []string) []string {
 	args = slices.Clone(args)
-	for i := 1; i < len(args) && args[0] == "help"; i++ {
+	builtIn := []string{"help", "__complete", "__completeNoDesc"}
+	for i := 1; i < len(args) && slices.Contains(builtIn, args[0]); i++ {
 		args[i] = RedactArguments(args[i], args[i:])
 	}
 	return args

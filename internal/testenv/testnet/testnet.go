@@ -169,5 +169,6 @@ func URLsWithPassword(addr, password string) []string {
 		"redis://" + addr + "?master_name=m&password=x@" + password,
 		"redis://:" + password + "==@" + addr,
 		addr + "?master_name=m&password=" + password,
+		"user:" + password + "==@" + addr,
 	}
 }
