@@ -626,7 +626,11 @@ func TestParseURLRefusesOnlySizesThatWouldPanic(t *testing.T) {
 		assert.True(t, refuses(name+huge), name)
 		assert.False(t, refuses(name+"=-1"), name)
 	}
-	for _, name := range []string{"pool_size", "min_idle_conns", "read_buffer_size", "write_buffer_size"} {
+	for _, name := range []string{"read_buffer_size", "write_buffer_size"} {
+		assert.True(t, refuses(name+huge), name)
+		assert.False(t, refuses("pool_size=5&pipeline_"+name+huge), "%s: locking does not use that buffer", name)
+	}
+	for _, name := range []string{"pool_size", "min_idle_conns"} {
 		assert.True(t, refuses(name+huge), name)
 		assert.True(t, refuses("pool_size=5&pipeline_"+name+huge), name)
 		assert.False(t, refuses("pool_size=5&pipeline_"+name+"=-3000000000"), name)
