@@ -86,7 +86,7 @@ func (g *Guards) guard(resource string) *Guard {
 //
 // If T is a string or slice type, the Value stores a copy. Callers must not modify a slice returned
 // by Read, or anything else that a T points to. Appending to that slice is safe, but appending to a
-// slice inside a struct or map is not.
+// slice inside a struct, map, array or interface is not.
 type Value[T any] struct {
 	guard Guard
 	value T
