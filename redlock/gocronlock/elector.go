@@ -84,7 +84,7 @@ func (e *Elector) lead(ctx context.Context, locks *redlock.Client, name string, 
 		<-ctx.Done()
 		return nil
 	}
-	// With a canceled context, Lead only checks the options, including the one that is replaced next.
+	// This call only validates the options, because the next one would hide an invalid WithMaxWait.
 	canceled, cancel := context.WithCancel(ctx)
 	cancel()
 	err := locks.Lead(canceled, name, serve, append(opts, redlock.WithTrace(&redlock.Trace{}))...)
