@@ -51,7 +51,9 @@ func saveReport(ctx context.Context, w io.Writer, path string, r report.Results,
 	if os.Getenv(playgroundVar) == "0" || ctx.Err() != nil {
 		return nil
 	}
-	fmt.Fprintf(w, "You can open %s now.\nCompiling its playground (this takes about a minute the first time).\n", path)
+	fmt.Fprintf(w, "You can open %s now.\n", path)
+	fmt.Fprintln(w, "Compiling its playground, where you can break a lock in your browser.")
+	fmt.Fprintln(w, "That takes about a minute the first time.")
 	engine, err := buildEngine(ctx, w)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "The report has no playground:", err)
