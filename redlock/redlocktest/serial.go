@@ -110,9 +110,17 @@ func (e *explorer) warnOfDependentWrites(second *Process) {
 	mayWrite := func(s *step) bool {
 		return s.acquisition == nil && (s.effect == writes || s.effect == callsFunction)
 	}
+	alone := map[string]int{} // counts by source, which the writes of a loop or a helper share
+	for _, s := range e.steps[second.role] {
+		if mayWrite(s) {
+			alone[s.source]++
+		}
+	}
 	for _, s := range second.taken {
-		isSameWrite := func(alone *step) bool { return mayWrite(alone) && alone.source == s.source }
-		if mayWrite(s) && !slices.ContainsFunc(e.steps[second.role], isSameWrite) {
+		if !mayWrite(s) {
+			continue
+		}
+		if alone[s.source]--; alone[s.source] < 0 {
 			e.warn("the step at %s met no fault, because it is taken only after the other call has run. "+
 				"To test it, add a Scenario whose Reset creates the data that the step needs.", s.source)
 		}

@@ -324,3 +324,19 @@ func TestExploreWarnsOfAWriteThatDependsOnTheOtherCall(t *testing.T) {
 	assertPassesWithWarning(t, afterDeposit, "the step at ")
 	assert.Contains(t, fromTheStart.Errors, "broken schedules")
 }
+
+func TestExploreWarnsOfADependentWriteThatSharesItsLineWithAnother(t *testing.T) {
+	writeInALoop := locked(func(ctx context.Context, s service, token redlock.Token) error {
+		balance, err := s.get(ctx, "x", token)
+		tokens := []redlock.Token{token}
+		if afterDeposit := balance > 100; afterDeposit {
+			tokens = append(tokens, noToken)
+		}
+		for i := 0; i < len(tokens) && err == nil; i++ {
+			err = s.set(ctx, "x", tokens[i], balance-10)
+		}
+		return err
+	})
+
+	assertPassesWithWarning(t, explore(t, newScenario(guarded(), writeInALoop)), "the step at ")
+}
