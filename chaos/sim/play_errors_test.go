@@ -121,6 +121,11 @@ func TestStepsLetAProgramReconnectToAHeldLock(t *testing.T) {
 
 			assert.Equal(t, chaos.Breaks, verdict.Outcome, "%+v\n%v", f, history)
 		}
+
+		refusesAfterAnError := failing(failing(lock, failures[2]), failures[0])
+		history, verdict, _ := Play(scenario, refusesAfterAnError, chaos.NoGuard, nil)
+
+		assert.Equal(t, chaos.Breaks, verdict.Outcome, "an error, and then a refusal\n%v", history)
 	}
 }
 
