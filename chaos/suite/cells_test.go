@@ -86,13 +86,16 @@ func TestStartOrderMixesAllRunsUnlessTheirEventsArePrinted(t *testing.T) {
 func TestSuspendIsNotPossibleForALockProgram(t *testing.T) {
 	locks, err := parseLocks([]string{"mine=./lock"})
 	require.NoError(t, err)
-	sel := selection{Options: Options{Scenario: "suspend", Scheme: "mine"}, external: locks}
-	runs, err := sel.cells()
-	require.NoError(t, err)
+	for _, like := range [][]string{onOneMaster, onFiveMasters} {
+		locks[0].like = like
+		sel := selection{Options: Options{Scenario: "suspend", Scheme: "mine"}, external: locks}
+		runs, err := sel.cells()
+		require.NoError(t, err)
 
-	result, _, err := runIfPossible(t.Context(), runs[0], nil)
+		result, _, err := runIfPossible(t.Context(), runs[0], nil)
 
-	require.NoError(t, err)
-	assert.Equal(t, chaos.Inconclusive, result.Verdict.Outcome)
-	assert.Equal(t, chaos.Inconclusive, sel.expected(runs[0], result.Err), "the exit status must be 0")
+		require.NoError(t, err)
+		assert.Equal(t, chaos.Inconclusive, result.Verdict.Outcome)
+		assert.Equal(t, chaos.Inconclusive, sel.expected(runs[0], result.Err), "the exit status must be 0")
+	}
 }

@@ -232,7 +232,7 @@ func (l externalLock) join(s chaos.Scenario) chaos.Scenario {
 		if l.own && l.Masters >= s.MinServers && (l.tokens || !s.NeedsTokens) {
 			guards[chaos.NoGuard] = chaos.Unknown
 		}
-	} else if s.AnySystem {
+	} else if s.AnySystem || l.own && s.Name == suspendScenario {
 		guards[chaos.NoGuard] = chaos.Unknown // if the lock cannot run it, the report explains why
 	} else if l.clusters != nil {
 		return s
