@@ -16,13 +16,7 @@ import (
 // endWithVerdict ensures that the last line of a run with --lock states whether the user's locks
 // passed. It takes the run's error and returns the error for main to handle.
 func endWithVerdict(w io.Writer, lockFlags []string, results report.Results, err error) error {
-	own := 0
-	for _, command := range lockFlags {
-		if strings.TrimSpace(command) != "" { // make passes an empty flag
-			own++
-		}
-	}
-	if own == 0 {
+	if countLocks(lockFlags) == 0 {
 		return err
 	}
 	_, isStatus := errors.AsType[status](err)
@@ -31,12 +25,8 @@ func endWithVerdict(w io.Writer, lockFlags []string, results report.Results, err
 	var verdicts []string
 	switch {
 	case len(results.Locks) > 0:
-		// The user's locks are listed after the peers.
-		for _, lock := range results.Locks[len(results.Locks)-own:] {
-			verdicts = append(verdicts, verdictOn(lock.Name, results.Cells, stopped))
-			if err == nil && !hasRun(lock.Name, results.Cells) {
-				err = status(inconclusive)
-			}
+		for _, lock := range ownLocks(lockFlags, results) {
+			verdicts = append(verdicts, verdictOn(lock, results.Cells, stopped))
 		}
 	case stopped:
 		verdicts = []string{"NO VERDICT: the run stopped before your lock was tested."}
@@ -49,6 +39,38 @@ func endWithVerdict(w io.Writer, lockFlags []string, results report.Results, err
 	}
 	fmt.Fprintf(w, "\n%s\n", line)
 	return err
+}
+
+// requireRuns returns an inconclusive status if no combination was selected for one of the user's
+// locks. If --scheme picks one of those locks, the others need none.
+func requireRuns(flags runFlags, results report.Results) error {
+	locks := ownLocks(flags.Locks, results)
+	if slices.Contains(locks, flags.Scheme) {
+		locks = []string{flags.Scheme}
+	}
+	for _, lock := range locks {
+		if !hasRun(lock, results.Cells) {
+			return status(inconclusive)
+		}
+	}
+	return nil
+}
+
+// ownLocks returns the names of the user's locks, which are listed after the peers.
+func ownLocks(lockFlags []string, results report.Results) (names []string) {
+	for _, lock := range results.Locks[len(results.Locks)-countLocks(lockFlags):] {
+		names = append(names, lock.Name)
+	}
+	return names
+}
+
+func countLocks(lockFlags []string) (n int) {
+	for _, command := range lockFlags {
+		if strings.TrimSpace(command) != "" { // make passes an empty flag
+			n++
+		}
+	}
+	return n
 }
 
 // verdictOn returns a sentence stating whether lock passed. A lock passes only if it held in every

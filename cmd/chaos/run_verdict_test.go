@@ -148,14 +148,16 @@ func lastLineOf(text string) string {
 	return text[strings.LastIndex(text, "\n")+1:]
 }
 
-func TestEndWithVerdictIsInconclusiveIfNothingWasSelectedForTheLock(t *testing.T) {
-	var out strings.Builder
-	results := report.Results{Locks: []report.Lock{{Name: "mine"}}, Cells: []report.Cell{{Scheme: "redlock"}}}
+func TestRunIsInconclusiveIfNothingWasSelectedForALockThatItShouldTest(t *testing.T) {
+	results := report.Results{Locks: []report.Lock{{Name: "a"}, {Name: "b"}}, Cells: []report.Cell{{Scheme: "a"}}}
+	var flags runFlags
+	flags.Locks = []string{"a=./a", "b=./b"}
 
-	err := endWithVerdict(&out, []string{"mine=./lock"}, results, nil)
-
-	assert.Equal(t, status(inconclusive), err)
-	assert.Contains(t, out.String(), "need a lock with tokens")
+	for scheme, want := range map[string]error{"": status(inconclusive), "a": nil, "b": status(inconclusive)} {
+		flags.Scheme = scheme
+		assert.Equal(t, want, requireRuns(flags, results), "--scheme %q", scheme)
+	}
+	assert.Contains(t, verdictOn("b", results.Cells, false), "need a lock with tokens")
 }
 
 func TestCountCombinationsCallsNoImpossibleOneRun(t *testing.T) {
