@@ -7,10 +7,11 @@ import (
 	"strings"
 )
 
-// credentials matches a URL that may contain a password, even if it is malformed or has no scheme.
-// One of its groups captures the part to hide. An argument with a scheme matches the first line.
+// credentials matches a URL that may contain a password, even if it is malformed, and one of its
+// groups captures the part to hide. Without a scheme, the URL needs an empty user name or a port,
+// because user:password@host also describes a lock name such as mail:alice@example.com.
 var credentials = regexp.MustCompile(`(?is)^.*?://(.*(?:@|password=).*)` +
-	`|:(.*@.*)|[?&]\w*password(=.+)`)
+	`|(?:^|=):(.*@.*)|:(.*@\S*:\d+\b.*)|[?&]\w*password(=.+)`)
 
 // RedactArguments removes the passwords in a command's arguments from text, such as an error that
 // quotes a misplaced URL.

@@ -1,0 +1,24 @@
+package masterlist
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+)
+
+func TestRedactArgumentsHidesThePasswordOfAURLWithoutAScheme(t *testing.T) {
+	for _, arg := range []string{":s3cr3t@host", "--to=:s3cr3t@host", "user:s3cr3t@host:6379", "user:s3cr3t@[::1]:6379/0,b:6379"} {
+		assert.NotContains(t, RedactArguments("invalid argument "+arg, []string{arg}), "s3cr3t")
+	}
+}
+
+func TestRedactArgumentsKeepsLockNamesPlansAndImages(t *testing.T) {
+	for _, arg := range []string{
+		"mail:alice@example.com",
+		"--key=mail:alice@example.com",
+		"redlock any no-guard counter 2x1 1 1@1:cut,A 1@2:amnesia,B",
+		"docker run -i my-lock:1@sha256:0123abcd",
+	} {
+		assert.Equal(t, "error in "+arg, RedactArguments("error in "+arg, []string{arg}))
+	}
+}
