@@ -65,8 +65,18 @@ func run(args []string) int {
 	case errors.As(err, &s):
 		return int(s)
 	}
-	fmt.Fprintln(os.Stderr, "chaos:", report.Printable(transport.Redact(masterlist.RedactArguments(err.Error(), args))))
+	fmt.Fprintln(os.Stderr, "chaos:", report.Printable(redact(err.Error(), args)))
 	return failed
+}
+
+// redact removes passwords from an error. It works line by line, because [transport.Redact] drops
+// everything after a server's echo of a command, and the last line may be a verdict.
+func redact(text string, args []string) string {
+	lines := strings.Split(masterlist.RedactArguments(text, args), "\n")
+	for i, line := range lines {
+		lines[i] = transport.Redact(line)
+	}
+	return strings.Join(lines, "\n")
 }
 
 // rootCommand returns the chaos command with all its subcommands.

@@ -3,6 +3,8 @@
 package main
 
 import (
+	"errors"
+	"io"
 	"os"
 	"os/exec"
 	"strings"
@@ -11,6 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
 )
@@ -37,4 +40,14 @@ func TestOutputOmitsThePasswordOfAMisplacedURL(t *testing.T) {
 			assert.NotContains(t, string(output), secret, line)
 		}
 	}
+}
+
+func TestRedactionKeepsTheVerdictAfterAnEchoedCommand(t *testing.T) {
+	unknown := errors.New("ERR unknown command 'auth', with args beginning with: 's3cr3t'")
+	err := endWithVerdict(io.Discard, []string{"./lock"}, report.Results{}, unknown)
+
+	text := redact(err.Error(), nil)
+
+	assert.NotContains(t, text, "s3cr3t")
+	assert.Regexp(t, "^NO VERDICT: ", lastLineOf(text))
 }
