@@ -509,6 +509,18 @@ func TestDeniedKeyThatLooksLikeAURLKeepsItsCauseAndAdvice(t *testing.T) {
 	}
 }
 
+func TestRedactedReplyKeepsTheAdviceForItsCause(t *testing.T) {
+	for reply, advice := range map[string]string{
+		"NOPERM No permissions to access the 'https://bob@host' channel": "run `redlock doctor`",
+		"CROSSSLOT Keys don't hash to the same slot: 'https://bob@host'": "needs a hash tag",
+	} {
+		m, client := clientInMemory(t)
+		m.setFault(func(int, request) error { return serverError(reply) })
+
+		assert.ErrorContains(t, errorOf(client.TryAcquire(bounded(t), "report")), advice)
+	}
+}
+
 func TestCrossSlotErrorNamesAPrefixAsACause(t *testing.T) {
 	m, client := clientInMemory(t)
 	m.setFault(func(int, request) error { return serverError("CROSSSLOT Keys in request don't hash to the same slot") })

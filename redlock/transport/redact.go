@@ -21,7 +21,7 @@ func RedactError(err error) error {
 	switch {
 	case text == err.Error():
 		return err
-	case DeniesKey(err): // the server may quote a key that looks like a URL
+	case CauseOf(err) != CauseUnknown: // keep it, because a key or a channel may merely look like a URL
 		return scriptError(text)
 	}
 	return errors.New(text)
