@@ -1,6 +1,9 @@
 package chaos
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // A BackendGroup controls a [Backend]'s [Sentinel] group. The group's current master is the
 // backend's master A.
@@ -23,9 +26,11 @@ func (s *Script) Isolate(with ...*Client) {
 	var names []string
 	var clients []BackendClient
 	for _, c := range with {
-		c.isolated = true
 		names = append(names, c.name)
 		clients = append(clients, c.backend)
+	}
+	for _, c := range s.clients {
+		c.isolated = slices.Contains(with, c)
 	}
 	s.masterIsolated = true
 	what := "is partitioned from its replicas, the Sentinels, and all clients but " + strings.Join(names, ", ")

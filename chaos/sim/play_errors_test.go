@@ -172,6 +172,10 @@ func TestTryAcquireAcceptsAnErrorOnlyIfTheFaultsExplainIt(t *testing.T) {
 			s.Kill("A")
 			s.AwaitFailover()
 		}},
+		{name: "a second isolation, without the client", lock: "single", sentinel: &chaos.Sentinel{}, explained: true, faults: func(s script) {
+			s.Isolate(s.Client(1))
+			s.Isolate()
+		}},
 		{name: "lagging replicas", lock: "single", sentinel: &chaos.Sentinel{Lag: time.Second, Wait: time.Millisecond}, explained: true, faults: func(script) {}},
 		{name: "a failover on the other side", lock: "single", sentinel: &chaos.Sentinel{}, explained: true, faults: func(s script) {
 			s.Isolate(s.Client(1))
