@@ -220,17 +220,22 @@ function moveInto(f, lane) {
 
 // undoMisplacedDrop takes back a drag whose fault cannot occur in the lane where it was dropped, and
 // returns the reason. Otherwise the fault would stay in a lane that the pointer had merely crossed.
-function undoMisplacedDrop({fault, lane, adds, resizes, original}) {
-  const mayStay = lane ? laneOf(fault) === lane : !adds;
-  if (resizes || mayStay) return '';
-  let reason = 'faults happen only in the lanes of masters and clients';
-  if (lane && lane !== 'resource') reason = `it needs the lane of a ${fault.master ? 'master' : 'client'}`;
+function undoMisplacedDrop({fault, lane, adds, resizes, original, originalLane}) {
+  const changesOnlyItsTime = !adds && (!lane || lane === originalLane);
+  if (resizes || changesOnlyItsTime || laneOf(fault) === lane) return '';
+  const reason = whyNotIn(lane, fault);
   if (adds) {
     removeFault();
     return `"${adds.name}" was not added, because ${reason}.`;
   }
   Object.assign(fault, original);
   return `The fault was not moved, because ${reason}.`;
+}
+
+function whyNotIn(lane, f) {
+  if (!lane || lane === 'resource') return 'faults happen only in the lanes of masters and clients';
+  if (isMaster(lane) && f.master) return `at that time the Sentinels' master is ${laneOf(f)}`;
+  return `it needs the lane of a ${f.master ? 'master' : 'client'}`;
 }
 
 // addFault adds a fault in the middle of the first holder's work, preferring a lane that has no
@@ -310,7 +315,7 @@ for (const end of ['pointerup', 'pointercancel']) {
 $('faults').addEventListener('pointerdown', (event) => {
   const f = selected = event.target.closest('button').fault, resizes = event.target.matches('.p-grip');
   const edge = axis.x(bandStart(f) + (resizes ? Math.abs(f.length) : 0));
-  startDrag(event, {fault: f, original: {...f}, client: f.client, resizes, edge});
+  startDrag(event, {fault: f, original: {...f}, originalLane: laneOf(f), client: f.client, resizes, edge});
 });
 
 $('faults').addEventListener('focusin', (event) => {
