@@ -59,6 +59,36 @@ func TestAcquiringCallKeepsNoLockWhicheverCallbackPanics(t *testing.T) {
 	}
 }
 
+func TestWaiterKeepsNoLockWhicheverCallbackPanics(t *testing.T) {
+	for kindName, kind := range map[string]redlock.Option{"exclusive": redlock.WithExclusive(), "shared": redlock.WithShared()} {
+		for nth, panicked := 1, true; panicked; nth++ {
+			panicked = false
+			t.Run(fmt.Sprint(kindName, "/", nth), inBubble(func(t *testing.T) {
+				m := newMemoryMasters(1)
+				m.putOnAll("a", "another client")
+				client := m.client(t, kind, redlock.WithTTL(long))
+				var p any
+				go func() {
+					defer func() { p = recover() }()
+					client.Acquire(t.Context(), "a", redlock.WithTrace(panicAtCallback(nth)))
+				}()
+				synctest.Wait()
+
+				m.deleteOnAll("a")
+				m.advanceInSteps(t, 5*time.Second)
+				synctest.Wait()
+
+				if panicked = p != nil; panicked {
+					assertNoQueues(t, client)
+					assertNoHolder(t, m, "a")
+				} else {
+					m.assertKeyCount(t, "a", 1)
+				}
+			}))
+		}
+	}
+}
+
 // assertNoHolder checks both slots of a lock on the only master. Slot 0 is an ordinary lock's key.
 func assertNoHolder(t *testing.T, m *memoryMasters, name string) {
 	t.Helper()
