@@ -47,5 +47,5 @@ func TestInspectionNamesADatabaseThatValkeyDenies(t *testing.T) {
 	require.NoError(t, m.read(r, &Config{}))
 
 	require.Len(t, m.Findings, 1)
-	assert.ErrorContains(t, m.Findings[0], "may not use the database")
+	assert.ErrorContains(t, m.Findings[0], "may not use the client's database")
 }
