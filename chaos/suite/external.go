@@ -56,7 +56,7 @@ func parseLocks(flags []string) (locks []externalLock, err error) {
 				"LOCK and --lock take a command that starts your own lock", command, scheme.Name)
 		}
 		words := strings.Fields(command)
-		name := filepath.Base(words[len(words)-1])
+		name := strings.Trim(filepath.Base(words[len(words)-1]), "/")
 		name = cmp.Or(strings.TrimSuffix(name, filepath.Ext(name)), "mine") // "go run ." names no file
 		option := cmdline.Setting("LOCK", command)                          // as given, because NAME= does not accept every derived name
 		if match := namedLockPattern.FindStringSubmatch(command); match != nil {

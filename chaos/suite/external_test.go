@@ -137,7 +137,8 @@ func TestJoinAddsOtherSystemsToTheScenarioThatDefeatsWriteOnlyFencing(t *testing
 
 func TestReplayCommandSelectsTheSameLock(t *testing.T) {
 	for flag, name := range map[string]string{
-		"python3 MyLock.py": "MyLock", "java Redlock": "Redlock", "go run .": "mine", "PYTHONPATH=. python3 x.py": "x", "a=./b": "a",
+		"python3 MyLock.py": "MyLock", "java Redlock": "Redlock", "go run .": "mine", "./lock --root /": "mine",
+		"PYTHONPATH=. python3 x.py": "x", "a=./b": "a",
 	} {
 		locks, err := parseLocks([]string{flag})
 		require.NoError(t, err)
