@@ -11,7 +11,7 @@ import (
 // groups captures the part to hide. Without a scheme, the URL needs an empty user name or a port,
 // because user:password@host also describes a lock name such as mail:alice@example.com.
 var credentials = regexp.MustCompile(`(?is)^.*?://(.*(?:@|password=).*)` +
-	`|(?:^|=):(.*@.*)|:(.*@\S*:\d+\b.*)|[?&]\w*password(=.+)`)
+	`|(?:^|[=,/]):(.*@.*)|:(.*@\S*:\d+\b.*)|[?&]\w*password(=.+)`)
 
 // RedactArguments removes the passwords in a command's arguments from text, such as an error that
 // quotes a misplaced URL.

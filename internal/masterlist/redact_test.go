@@ -7,7 +7,10 @@ import (
 )
 
 func TestRedactArgumentsHidesThePasswordOfAURLWithoutAScheme(t *testing.T) {
-	for _, arg := range []string{":s3cr3t@host", "--to=:s3cr3t@host", "user:s3cr3t@host:6379", "user:s3cr3t@[::1]:6379/0,b:6379"} {
+	for _, arg := range []string{
+		":s3cr3t@host", "--to=:s3cr3t@host", "a:6379,:s3cr3t@b", "redis//:s3cr3t@host",
+		"user:s3cr3t@host:6379", "user:s3cr3t@[::1]:6379/0,b:6379",
+	} {
 		assert.NotContains(t, RedactArguments("invalid argument "+arg, []string{arg}), "s3cr3t")
 	}
 }
