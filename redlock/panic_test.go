@@ -78,12 +78,14 @@ func TestWaiterKeepsNoLockWhicheverCallbackPanics(t *testing.T) {
 				m.advanceInSteps(t, 5*time.Second)
 				synctest.Wait()
 
-				if panicked = p != nil; panicked {
-					assertNoQueues(t, client)
-					assertNoHolder(t, m, "a")
-				} else {
+				if p == nil {
 					m.assertKeyCount(t, "a", 1)
+					assert.Greater(t, nth, 5, "too few callbacks were tried")
+					return
 				}
+				panicked = assert.Equal(t, errCaller, p)
+				assertNoQueues(t, client)
+				assertNoHolder(t, m, "a")
 			}))
 		}
 	}
