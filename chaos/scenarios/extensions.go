@@ -57,7 +57,8 @@ func beforeExtension(s *chaos.Script) (one, two *chaos.Client) {
 	two.Leave()
 	// A built-in client is paused before it checks its lease, so it sends a late extension only if
 	// its clock is slow. A lock program has already sent its request, which the network holds back.
-	if isProgram := s.Extends(); !isProgram { // client 2 has just extended
+	isProgram := s.Extends() // it counts only a program's extensions, and client 2 has made one
+	if !isProgram {
 		one.SetClockRate(0.25)
 		s.Note("client 1 will still consider its lease valid, so only the masters can refuse its extension")
 	}
