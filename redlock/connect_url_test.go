@@ -313,7 +313,7 @@ func TestParseURLRefusesOnlySizesThatWouldPanic(t *testing.T) {
 		assert.True(t, refuses(name+huge), name)
 		assert.True(t, refuses("pool_size=5&pipeline_"+name+huge), name)
 		assert.False(t, refuses("pool_size=5&pipeline_"+name+"=-3000000000"), name)
-		assert.False(t, refuses("pipeline_"+name+huge), "%s: without pool_size, there is no pipeline pool", name)
+		assert.False(t, refuses("pipeline_"+name+huge), "pipeline_%s must be accepted, because go-redis creates a pipeline pool only if pool_size is set", name)
 	}
 }
 
