@@ -161,6 +161,14 @@ func TestSummaryListsFailures(t *testing.T) {
 }
 
 // Each shard of a search has its own result for the same cell, and Add merges them into one.
+func TestAddKeepsABreakThatNeededNoFault(t *testing.T) {
+	merged := Results{Cells: []Cell{newCell(chaos.Holds, chaos.Holds)}}
+
+	merged.Add(Results{Cells: []Cell{newCell(chaos.Holds, chaos.Breaks)}})
+
+	assert.Equal(t, chaos.Breaks, merged.Cells[0].Verdict)
+}
+
 func TestAddKeepsTheBreakWithTheFewestFaults(t *testing.T) {
 	const expected = chaos.Breaks
 	held := newCell(expected, chaos.Holds)
