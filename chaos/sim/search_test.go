@@ -206,6 +206,20 @@ func TestSearchFindsKleppmannsCounterexamples(t *testing.T) {
 	}
 }
 
+func TestWriteStoryShowsLeavingOnlyIfClientsOverlap(t *testing.T) {
+	const drift = "single client-drift no-guard stock 2x1x393ms 551 1@1:slow,4ms 2@1:slow,4ms"
+	const service = "redlock client-pause no-guard counter 4x1x20ms 1 for=2s 4@10ms:pause,900ms"
+	story := func(text string) string {
+		plan := mustParsePlan(t, text)
+		return describeRun(Cell{Scheme: schemeNamed(t, plan.Scheme)}, plan)
+	}
+
+	assert.NotContains(t, story("single client-drift no-guard stock 2x1 1"), "leaves")
+	assert.Regexp(t, `1  acquires.*\n.* 2  leaves`, story(drift))
+	assert.Regexp(t, `0\.41.* acquires.*\n.* leaves`, story(service),
+		"the summary of a service's turns must not hide the grant that follows the paused holder's lease")
+}
+
 // Run always gets the five-master scheme here, so it must take the number of masters from the plan. A
 // restart keeps the master's data, so the lock must stay safe at every size.
 func TestRunSupportsOneToSevenMasters(t *testing.T) {

@@ -12,11 +12,13 @@ import (
 
 // Story reduces h to the events of interest to a human reader. Consecutive partition events for the
 // same client are merged.
-func Story(h chaos.History) chaos.History {
-	var story chaos.History
+func Story(h chaos.History) chaos.History { return abridge(h, false) }
+
+// abridge is like [Story], but keeps the events in which a client leaves if showLeaving is set.
+func abridge(h chaos.History, showLeaving bool) (story chaos.History) {
 	for _, e := range h {
 		switch last := len(story) - 1; {
-		case e.Kind == chaos.Asked, e.Kind == chaos.Left: // omitted from the story
+		case e.Kind == chaos.Asked, e.Kind == chaos.Left && !showLeaving: // omitted from the story
 		case last >= 0 && e.Peers != "" && story[last].Peers != "" && e.Actor == story[last].Actor:
 			story[last].Peers += ", " + e.Peers
 		default:
@@ -37,7 +39,8 @@ func WriteStory(w io.Writer, scheme chaos.Scheme, plan Plan) error {
 	} else {
 		fmt.Fprintf(&b, "lock %s, fault %s, %s, workload %s: %s\n",
 			plan.Scheme, plan.Fault, plan.Guard.Label(), plan.Workload, plan.Workload.Means())
-		b.WriteString(Story(o.History).String())
+		// A client stays inside until its write's reply arrives, so its other events may not show an overlap.
+		b.WriteString(abridge(o.History, o.Verdict.Overlaps > 0).String())
 	}
 	fmt.Fprintf(&b, "=> %s\n", describeVerdict(o, plan))
 	_, err := io.WriteString(w, b.String())
@@ -69,11 +72,13 @@ func (p Plan) describeService() string {
 }
 
 // serviceStory abridges a service's history. Where more than ten consecutive events only show
-// clients taking turns, it keeps the first two and the last two and summarizes the rest.
+// clients taking turns, it keeps the first two and the last two and summarizes the rest. It
+// never omits an overlap.
 func serviceStory(h chaos.History) (story chaos.History) {
 	const kept = 2 // events kept at each end
+	overlapping := overlappingTurns(h)
 	notATurn := func(e chaos.Event) bool {
-		return e.Kind != chaos.Asked && e.Kind != chaos.Acquired && e.Kind != chaos.Left
+		return overlapping[e] || e.Kind != chaos.Asked && e.Kind != chaos.Acquired && e.Kind != chaos.Left
 	}
 	for len(h) > 0 {
 		n := slices.IndexFunc(h, notATurn)
@@ -88,6 +93,25 @@ func serviceStory(h chaos.History) (story chaos.History) {
 		story, h = append(story, h[:n]...), h[n:]
 	}
 	return story
+}
+
+// overlappingTurns returns the events in which a client enters or leaves a critical section that
+// overlaps another.
+func overlappingTurns(h chaos.History) map[chaos.Event]bool {
+	events := map[chaos.Event]bool{}
+	var holders check.Holders
+	for _, e := range h {
+		endsOverlap := func(grant chaos.Event) bool { return grant.Actor == e.Actor && events[grant] }
+		if e.Kind == chaos.Left && slices.ContainsFunc(holders, endsOverlap) {
+			events[e] = true
+		}
+		if holders.Observe(e) > 0 {
+			for _, grant := range holders {
+				events[grant] = true
+			}
+		}
+	}
+	return events
 }
 
 func summarizeTurns(h chaos.History) chaos.Event {
