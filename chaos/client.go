@@ -92,13 +92,17 @@ func (c *Client) TryAcquireFor(timeout time.Duration) {
 //
 // If the last attempt ends in an error that the script's faults do not explain, the step fails
 // instead, so that the run can be repeated with longer timeouts. A lock program still gives up,
-// because the harness cannot lengthen its timeouts.
+// because the harness cannot lengthen its timeouts. In a rule, a final refusal fails the step with
+// [errors.ErrUnsupported], because a correct lock may have an even longer rejoin delay.
 func (c *Client) AcquireOrGiveUp() (granted bool) {
 	c.acquire(MaxWait*c.script.TTL, func(grant *Grant) error {
 		if !c.script.program && !c.faultsExplainOutage() {
 			if err := c.requireAnswer(grant); err != nil {
 				return err
 			}
+		}
+		if c.script.rule && !grant.Granted && !grant.isError() {
+			return fmt.Errorf("%w: the lock seems to have a rejoin delay of over %d leases", errors.ErrUnsupported, MaxWait)
 		}
 		if granted = grant.Granted; !granted {
 			c.record(Event{Kind: GaveUp})

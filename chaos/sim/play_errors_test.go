@@ -232,6 +232,15 @@ func TestAcquireOrGiveUpBreaksAProgramThatOnlyFails(t *testing.T) {
 	assert.Equal(t, chaos.Breaks, verdict.Outcome, "error: %v", err)
 }
 
+func TestAcquireOrGiveUpCannotJudgeALongRejoinDelayInARule(t *testing.T) {
+	lock := failing(schemeNamed(t, "single"), failure{attempts: 1e9, err: redlock.ErrHeld})
+	rule := chaos.Scenario{Rule: true, TTL: time.Second, Play: func(s *chaos.Script) { s.Client(1).AcquireOrGiveUp() }}
+
+	_, _, err := Play(rule, lock, chaos.NoGuard, nil)
+
+	assert.ErrorIs(t, err, errors.ErrUnsupported)
+}
+
 var errReset = errors.New("connection reset")
 
 // A failure makes consecutive attempts fail, whichever client makes them.

@@ -67,6 +67,7 @@ func TestRunDoesNotBlameACorrectLock(t *testing.T) {
 		{masters: 4, variants: "breaker", scenario: "extend-after-failures", want: holds},
 		{masters: 3, variants: "breaker", scenario: "masters-return", want: holds},
 		{masters: 3, variants: "breaker", scenario: "release-after-failures", want: holds},
+		{masters: 3, variants: "rejoin-delay", scenario: "calls-after-restart", want: holds},
 
 		// These locks cannot run their scenario, which is not a bug either.
 		{

@@ -170,6 +170,10 @@ var wrongLocks = []lockCase{
 		want: "including any that the client skips",
 	},
 
+	// Restarted masters.
+	{masters: 1, variants: "unreloaded-release", scenario: "calls-after-restart", want: "after a NOSCRIPT error"},
+	{masters: 5, variants: "unreloaded-extension", scenario: "calls-after-restart", want: "every extension failed"},
+
 	// Keeping a lock that is held.
 	{
 		masters: 5, variants: "extension-cleans-after-error", scenario: "extend-with-minority-down",

@@ -1,6 +1,7 @@
 package testlock
 
 import (
+	"context"
 	"errors"
 	"math/bits"
 	"os"
@@ -30,6 +31,7 @@ var variants = map[string]func(*lock){
 	"master-time":   masterTime,
 	"stored-tokens": storedTokens,
 	"reentrant":     func(l *lock) { l.reenters = func() bool { return time.Now().Before(l.until) } },
+	"rejoin-delay":  rejoinDelay,
 	"breaker":       func(l *lock) { l.addBreaker(time.Second) },
 
 	// Each of these is correct on a single master, but the combination is not.
@@ -138,6 +140,9 @@ var variants = map[string]func(*lock){
 	"breaker-fails-open":          func(l *lock) { l.granted = l.addBreaker(time.Second).majorityOrNoneTrusted },
 	"breaker-skips-release":       func(l *lock) { l.remove = l.addBreaker(10 * time.Second).guard(l.remove) },
 	"breaker-never-closes":        func(l *lock) { l.addBreaker(24 * time.Hour) },
+
+	"unreloaded-release":   func(l *lock) { l.remove = all(l.scriptLoadedOnce(), l.remove) },
+	"unreloaded-extension": func(l *lock) { l.renew = all(l.scriptLoadedOnce(), l.renew) },
 
 	"token-before": func(l *lock) { l.set = all(l.incrementToken(), l.set) },
 	"local-token": func(l *lock) {
@@ -458,4 +463,29 @@ func extendsOnce(l *lock) {
 
 func extendsOnlyLongLeases(l *lock) {
 	l.extended = func(v votes) bool { return majority(v) && l.ttl > 5*time.Second }
+}
+
+// scriptLoadedOnce returns a step that runs a script, which it loads only on first use of a master.
+func (l *lock) scriptLoadedOnce() step {
+	const script = "return 1"
+	var loaded sync.Map
+	return func(m *redis.Client) error {
+		if _, ok := loaded.LoadOrStore(m, true); !ok {
+			l.send(m, "SCRIPT", "LOAD", script)
+		}
+		return l.send(m, "EVALSHA", redis.NewScript(script).Hash(), 0).Err()
+	}
+}
+
+// rejoinDelay sets no key on a master for six leases after the client has noticed its restart.
+func rejoinDelay(l *lock) {
+	var runIDs, restarts sync.Map
+	l.set = all(func(m *redis.Client) error {
+		id := m.InfoMap(context.Background(), "server").Item("Server", "run_id")
+		if old, ok := runIDs.Swap(m, id); ok && old != id {
+			restarts.Store(m, time.Now())
+		}
+		restart, ok := restarts.Load(m)
+		return refuseUnless(!ok || time.Since(restart.(time.Time)) > 6*l.ttl)
+	}, l.set)
 }

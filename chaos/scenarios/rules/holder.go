@@ -165,3 +165,34 @@ var extendWithoutMajority = chaos.Scenario{
 		s.BlameIf(one.Until() > latestEnd+s.TTL/20, extendsWithoutMajority)
 	},
 }
+
+var callsAfterRestart = chaos.Scenario{
+	Name:   "calls-after-restart",
+	Source: `Redis documentation, "Scripting with Lua", "Cache volatility"`,
+	About:  "all masters restart and lose their scripts; running clients must still acquire, release and extend the lock",
+	TTL:    1500 * time.Millisecond, // so that AcquireOrGiveUp outlasts a rejoin delay of a minute
+	Play: func(s *chaos.Script) {
+		// Both clients must start before the restart, because a new one would load the scripts again.
+		one, two := s.Client(1), s.Client(2)
+		warmUp(one, two)
+		if s.Extends() {
+			warmUpExtension(one)
+		}
+		for _, master := range s.Masters() {
+			s.Restart(master)
+		}
+		// Each client may need to reconnect, and to wait out its own rejoin delay.
+		for _, c := range []*chaos.Client{one, two} {
+			s.BlameIf(!c.AcquireOrGiveUp(), failsAfterRestart(chaos.CallAcquire))
+			c.Leave()
+		}
+		s.BlameIf(failsTwice(s, func() bool {
+			warmUp(one)
+			two.TryAcquireFor(s.TTL / 2)
+			s.Require(!two.Inside() || !leaseExpired(s, one), tooSlow)
+			defer two.Leave()
+			return !two.Inside()
+		}), failsAfterRestart(chaos.CallRelease))
+		one.BlameExtensionIf(s.Extends() && neverExtends(s, one), failsAfterRestart(chaos.CallExtend))
+	},
+}

@@ -5,6 +5,7 @@ import "github.com/quorumlock/quorumlock/chaos"
 const (
 	oneSet   = "set the key and its expiry in one command (SET key value NX PX ttl_ms)"
 	ifOwnKey = "give each grant a random value, and use a single script to check that value and "
+	reload   = "reload a script after a NOSCRIPT error, or fall back to EVAL, because a restart empties the script cache"
 )
 
 // Acquisition bugs.
@@ -183,7 +184,7 @@ var (
 	}
 	dropsMaster = chaos.Mistake{
 		What:     "a client still could not get the lock a minute after a failed master had recovered",
-		Mend:     "retry a failed master within a minute, on a new connection",
+		Mend:     "retry a failed master within a minute, on a new connection, and " + reload,
 		Liveness: true,
 	}
 	skipsFailedMaster = chaos.Mistake{
@@ -192,6 +193,15 @@ var (
 		Liveness: true,
 	}
 )
+
+// failsAfterRestart returns the bug of a call that stops working once the masters have restarted.
+func failsAfterRestart(call chaos.Call) chaos.Mistake {
+	return chaos.Mistake{
+		What:     "every " + string(call) + " failed after the masters had restarted",
+		Mend:     reload + ", and replace broken connections",
+		Liveness: true,
+	}
+}
 
 // Token bugs.
 var (

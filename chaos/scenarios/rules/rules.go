@@ -21,7 +21,7 @@ func All() []chaos.Scenario {
 		extendRace, extendedLease, extendPastLease, extendDriftAllowance,
 		extendWithoutMajority, extendWithMinorityDown, extendWithMinorityLost, extendLostKeys, extendSplitVotes,
 		keepTryingOnMinority, mastersDieInTurn, extendAfterFailures, mastersReturn, releaseAfterFailures,
-		tokenOrder, tokenMajorities, lateToken,
+		callsAfterRestart, tokenOrder, tokenMajorities, lateToken,
 	}
 	for i, rule := range all {
 		all[i].Rule = true

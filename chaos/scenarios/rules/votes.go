@@ -244,12 +244,17 @@ var extendWithMinorityDown = chaos.Scenario{
 		one := s.Client(1)
 		warmUpExtension(one)
 		s.Hang("A")
-		one.BlameExtensionIf(failsTwice(s, func() bool {
-			one.Acquire()
-			s.Wait(s.TTL / 20) // so that an extension is detectable
-			defer one.Leave()
-			return !prolongsInTwoTries(s, one)
-		}), extensionNeedsAll)
+		one.BlameExtensionIf(neverExtends(s, one), extensionNeedsAll)
 		s.Resume("A")
 	},
+}
+
+// neverExtends reports whether c can extend neither of two leases that it acquires in turn.
+func neverExtends(s *chaos.Script, c *chaos.Client) bool {
+	return failsTwice(s, func() bool {
+		c.Acquire()
+		s.Wait(s.TTL / 20) // so that an extension is detectable
+		defer c.Leave()
+		return !prolongsInTwoTries(s, c)
+	})
 }
