@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/internal/overview"
 	"github.com/quorumlock/quorumlock/chaos/live"
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/peers/locks"
@@ -40,6 +41,27 @@ func TestPausedHolderBreaksEveryLockWithALease(t *testing.T) {
 				guard = chaos.GuardReadsWrites
 			}
 			assertOutcome(t, runScenario(t, r, "gc-pause", guard), chaos.Holds)
+		})
+	}
+}
+
+// The harness's own tests check that redlock-published has the outcomes that the scenarios expect of it.
+func TestRedsyncHasTheOutcomesOfThePublishedAlgorithm(t *testing.T) {
+	kind, err := locks.ByName("redsync")
+	require.NoError(t, err)
+	needServers(t, kind)
+	testenv.Compiler(t) // for the library that shifts a server's clock
+	r := newRun(t, kind)
+
+	for _, name := range overview.Scenarios() {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			scenario, err := scenarios.ByName(name)
+			require.NoError(t, err)
+
+			result := runScenario(t, r, name, chaos.NoGuard)
+
+			assertOutcome(t, result, scenario.Expect["redlock-published"][chaos.NoGuard])
 		})
 	}
 }

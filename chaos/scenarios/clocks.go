@@ -9,7 +9,7 @@ var clockJumpAlone = chaos.Scenario{
 	Source: `Kleppmann, "Breaking Redlock with bad timings", 1st example, without its partition`,
 	About:  "client 1 gets the lock on all masters; one master's clock jumps past the lease; client 2 asks all masters",
 	TTL:    lease * 10, // must not expire during the run
-	Expect: onlyOneMasterBreaks(),
+	Expect: withPublished(chaos.Holds, onlyOneMasterBreaks()),
 
 	BeyondAlgorithm:  true, // a lock may settle for a bare majority
 	StepsMasterClock: true,
@@ -28,7 +28,7 @@ var clockJump = chaos.Scenario{
 	Source: `Kleppmann, "Breaking Redlock with bad timings", 1st example`,
 	About:  "client 1 gets a majority; the clock on one of those masters jumps past the lease; client 2 asks a majority that includes that master",
 	TTL:    lease * 10, // must not expire during the run
-	Expect: withLargerQuorums(chaos.Holds, onOneAndFive(chaos.GuardsHold())),
+	Expect: withPublished(chaos.Breaks, withLargerQuorums(chaos.Holds, onOneAndFive(chaos.GuardsHold()))),
 
 	StepsMasterClock: true,
 	Play: func(s *chaos.Script) {

@@ -9,7 +9,7 @@ var gcPause = chaos.Scenario{
 	TTL:       lease,
 	AnySystem: true,
 	EndsLease: true,
-	Expect:    withLargerQuorums(chaos.Breaks, onOneAndFive(chaos.GuardsHold())),
+	Expect:    withPublished(chaos.Breaks, withLargerQuorums(chaos.Breaks, onOneAndFive(chaos.GuardsHold()))),
 	Play: func(s *chaos.Script) {
 		one, two := pauseBeforeWrite(s)
 		two.Write()

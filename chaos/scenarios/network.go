@@ -11,7 +11,7 @@ var delayedWrite = chaos.Scenario{
 	TTL:       lease,
 	AnySystem: true,
 	EndsLease: true,
-	Expect:    onOneAndFive(chaos.GuardsHold()),
+	Expect:    withPublished(chaos.Breaks, onOneAndFive(chaos.GuardsHold())),
 	Play: func(s *chaos.Script) {
 		one, two := s.Client(1), s.Client(2)
 		one.Acquire()
@@ -145,10 +145,10 @@ var serverDown = chaos.Scenario{
 	Source: `Redis documentation, "Distributed locks with Redis", "Safety and liveness guarantees": fault tolerance`,
 	About:  "one master is killed; locking stays available if the others form a quorum, and otherwise stops until the master is back",
 	TTL:    lease * 5,
-	Expect: map[string]chaos.Expectation{
+	Expect: withPublished(chaos.Holds, map[string]chaos.Expectation{
 		"redlock-one": {chaos.NoGuard: chaos.Holds, chaos.GuardReadsWrites: chaos.Holds, chaos.GuardCAS: chaos.Holds},
 		"redlock":     {chaos.NoGuard: chaos.Holds, chaos.GuardReadsWrites: chaos.Holds, chaos.GuardCAS: chaos.Holds},
-	},
+	}),
 	Play: func(s *chaos.Script) {
 		one, two := s.Client(1), s.Client(2)
 		s.Kill("A")

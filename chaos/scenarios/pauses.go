@@ -27,7 +27,7 @@ var checkBeforeWrite = chaos.Scenario{
 	Source: `Kleppmann, "How to do distributed locking", "Protecting a resource with a lock": checking right before the write does not help`,
 	About:  "like gc-pause, but client 1 checks its lease right before the write, and is paused in between",
 	TTL:    lease,
-	Expect: onOneAndFive(chaos.GuardsHold()),
+	Expect: withPublished(chaos.Breaks, onOneAndFive(chaos.GuardsHold())),
 	Play: func(s *chaos.Script) {
 		one, two := s.Client(1), s.Client(2)
 		one.Acquire()
@@ -47,13 +47,13 @@ var pauseInAcquire = chaos.Scenario{
 	Source: `Kleppmann, "Breaking Redlock with bad timings", 2nd example; antirez, "Is Redlock safe?"`,
 	About:  "client 1 is paused before it reads its grants; the leases expire; client 2 works; client 1 reads its old grants",
 	TTL:    lease,
-	Expect: map[string]chaos.Expectation{
+	Expect: withPublished(chaos.Holds, map[string]chaos.Expectation{
 		"single":      chaos.GuardsHold(),
 		"redlock-one": chaos.Everywhere(chaos.Holds),
 		"redlock":     chaos.Everywhere(chaos.Holds),
 		// Does not check the elapsed time after reaching a majority, and has no token.
 		"redlock-naive": chaos.TokensInsufficient(),
-	},
+	}),
 	Play: func(s *chaos.Script) {
 		one, two := s.Client(1), s.Client(2)
 		one.StopInAcquire(chaos.FirstAnswer)

@@ -173,11 +173,19 @@ func (s *setup) assertReleases(h chaos.Hold) {
 	assert.NoError(s.t, h.Release(s.t.Context()))
 }
 
+// occupy gives another client the lock's key on the given masters.
+func (s *setup) occupy(masters ...int) {
+	for _, master := range masters {
+		_, _, err := s.masters.Do(s.t.Context(), master, "SET", lock, "rival")
+		require.NoError(s.t, err)
+	}
+}
+
 // onFirst returns a hook that calls do the first time that the master receives the command.
 func onFirst(master int, command string, do func() error) func(int, string) error {
 	done := false
 	return func(m int, c string) error {
-		if done || m != master || c != command {
+		if m != master || c != command || done {
 			return nil
 		}
 		done = true

@@ -13,10 +13,12 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// redlockNaive is Redlock as many libraries implement it. It contacts all masters sequentially,
-// each with a timeout, and succeeds if a majority granted the lock ("Distributed locks with Redis",
-// "The Redlock Algorithm"). It has these flaws:
+// redlockNaive is a deliberately flawed Redlock, which serves as a control. It is neither the
+// published algorithm (see redlockPublished) nor redsync. It succeeds if a majority granted the lock
+// ("Distributed locks with Redis", "The Redlock Algorithm"), and has these flaws:
 //
+//   - It contacts the masters sequentially, each with a long timeout, so silent masters use up much
+//     of its lease.
 //   - It does not check the elapsed time after reaching a majority (steps 3 and 4), so its grants
 //     may already have expired (Kleppmann, "Breaking Redlock with bad timings", 2nd example;
 //     antirez, "Is Redlock safe?").
@@ -27,7 +29,7 @@ import (
 //   - It has no fencing token (Kleppmann, "Making the lock safe with fencing").
 var redlockNaive = chaos.Scheme{
 	Name:    "redlock-naive",
-	About:   "Redlock on five masters, as many libraries implement it: no elapsed-time check and no token",
+	About:   "a deliberately flawed Redlock without an elapsed-time check or a token; neither the published algorithm nor redsync",
 	Masters: 5,
 	Open: func(env chaos.Env) (chaos.Locker, error) {
 		return naiveClient{env, transport.NewMasters(env.Masters, env.Clock)}, nil

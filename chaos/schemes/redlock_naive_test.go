@@ -6,14 +6,13 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// The naive Redlock client makes common mistakes on purpose, and these tests check that it keeps
-// making them. It has five masters, numbered 0 to 4, so a quorum is three.
+// The naive Redlock client is flawed on purpose, and these tests check that it keeps
+// its flaws. It has five masters, numbered 0 to 4, so a quorum is three.
 
 func TestNaiveRedlockAsksMastersInTurn(t *testing.T) {
 	s := newSetup(t, redlockNaive)
@@ -61,10 +60,7 @@ func TestNaiveRedlockReliesOnTheWallClock(t *testing.T) {
 // the lock. The naive client does not.
 func TestNaiveRedlockLeavesKeysAfterLostReplies(t *testing.T) {
 	s := newSetup(t, redlockNaive)
-	for _, master := range []int{0, 1} {
-		_, _, err := s.masters.Do(t.Context(), master, "SET", lock, "rival")
-		require.NoError(t, err)
-	}
+	s.occupy(0, 1)
 	s.masters.loseFirstReply(2, "SET")
 
 	// The client sees only the grants of masters 3 and 4, so it fails and releases those two.

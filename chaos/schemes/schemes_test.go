@@ -264,7 +264,7 @@ func TestGetThenDelDoesNotExtendAnExpiredLock(t *testing.T) {
 }
 
 func TestReleaseByScriptKeepsAnotherClientsLock(t *testing.T) {
-	withScript := []chaos.Scheme{single, singleWatchdog, singleFailover, redlockNaive, redlockFive, redlockWatchdog}
+	withScript := []chaos.Scheme{single, singleWatchdog, singleFailover, redlockNaive, redlockPublished, redlockFive, redlockWatchdog}
 	for _, scheme := range withScript {
 		t.Run(scheme.Name, func(t *testing.T) {
 			s := newSetup(t, scheme)

@@ -3,6 +3,7 @@ package workload
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
@@ -100,7 +101,9 @@ type Breakpoints struct {
 	chaos.RawRedis
 	Masters int // number of masters that the scheme uses
 	Pass    func(chaos.Point)
-	granted int // grants so far in the current attempt
+
+	mu                sync.Mutex
+	finished, granted int // requests and grants so far in the current attempt
 }
 
 // Do implements chaos.RawRedis.
@@ -109,22 +112,26 @@ func (b *Breakpoints) Do(ctx context.Context, master int, command ...string) (te
 		b.Pass(chaos.BeforeDelete)
 	}
 	text, ok, err = b.RawRedis.Do(ctx, master, command...)
-	if command[0] == "SET" || command[0] == "SETNX" {
-		b.countGrant(master, text == "OK" || text == "1")
+	asksForLock := command[0] == "SET" || command[0] == "SETNX"
+	if asksForLock && b.completesGrant(text == "OK" || text == "1") {
+		b.Pass(chaos.FirstAnswer)
 	}
 	return text, ok, err
 }
 
-// countGrant signals FirstAnswer once the last master has replied, provided that a quorum granted
-// the lock. It relies on these schemes contacting the masters sequentially.
-func (b *Breakpoints) countGrant(master int, granted bool) {
-	if master == 0 {
-		b.granted = 0
-	}
+// completesGrant counts a finished request. It reports whether that was the attempt's last one, and
+// a quorum granted the lock. It relies on these schemes asking each master once, in any order.
+func (b *Breakpoints) completesGrant(granted bool) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.finished++
 	if granted {
 		b.granted++
 	}
-	if master == b.Masters-1 && b.granted >= quorum.Majority(b.Masters) {
-		b.Pass(chaos.FirstAnswer)
+	if b.finished < b.Masters {
+		return false
 	}
+	hasQuorum := b.granted >= quorum.Majority(b.Masters)
+	b.finished, b.granted = 0, 0
+	return hasQuorum
 }
