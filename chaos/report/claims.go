@@ -189,6 +189,10 @@ func (t trial) testsPeer() bool {
 // set.
 func (r Results) resolveTrial(t *trial) {
 	t.Outcome, t.Result = chaos.Inconclusive, string(untried)
+	if t.at.scheme == publishedLock {
+		t.at.scheme = r.publishedOr(standIn(t.at.guard))
+		t.What += " (" + t.at.scheme + ")"
+	}
 	target := map[string]string{Live: "chaos SCENARIO", Sim: "search FAULT"}[t.world]
 	t.Command = fmt.Sprintf("make %s=%s SCHEME=%s GUARD=%s", target, t.at.fault, t.at.scheme, t.at.guard)
 	file := ""
@@ -212,6 +216,27 @@ func (r Results) resolveTrial(t *trial) {
 		t.Command = fmt.Sprintf("make replay PLAN='%s'", c.Plan)
 	}
 	t.Outcome, t.Result = c.safety()
+}
+
+// publishedLock is the scheme that implements Redlock as Redis publishes it.
+const publishedLock = "redlock-published"
+
+// publishedOr returns publishedLock, unless r has results only for the other scheme, as do those of
+// release 0.17 and earlier.
+func (r Results) publishedOr(other string) string {
+	if ran := r.schemes(); !slices.Contains(ran, publishedLock) && slices.Contains(ran, other) {
+		return other
+	}
+	return publishedLock
+}
+
+// standIn returns the scheme that replaces publishedLock in a trial with the given guard, if the
+// results lack that lock. A trial that checks tokens is about a lock that has none.
+func standIn(guard chaos.Guard) string {
+	if guard.UsesTokens() {
+		return flawedLock
+	}
+	return fiveMasters
 }
 
 // safety returns the cell's outcome with respect to safety alone, and a description of it. A run

@@ -70,6 +70,30 @@ func TestLimitsNameMiniredisAndInconclusiveRuns(t *testing.T) {
 	assertContainsAll(t, strings.Join(r.limits(), " "), "No real redis-server", "Inconclusive: 1 combination")
 }
 
+func TestMatrixComparesOnlyThePublishedLockWithThisProjectsClient(t *testing.T) {
+	tests := []struct {
+		scheme  string
+		verdict chaos.Outcome // without a guard, where this project's client breaks
+		want    string
+	}{
+		{publishedLock, chaos.Breaks, "in no row. The tokens of `redlock` add another way to protect the data: in 1 row"},
+		{publishedLock, chaos.Holds, "differs from `redlock` in `failover`.\n"},
+		{flawedLock, chaos.Breaks, "| fault | redlock-naive | redlock |"},
+	}
+	for _, tt := range tests {
+		r := Results{Cells: []Cell{
+			{World: Sim, Fault: "failover", Scheme: tt.scheme, Guard: chaos.NoGuard, Verdict: tt.verdict},
+			{World: Sim, Fault: "failover", Scheme: fiveMasters, Guard: chaos.NoGuard, Verdict: chaos.Breaks},
+			{World: Sim, Fault: "failover", Scheme: fiveMasters, Guard: chaos.GuardReadsWrites, Verdict: chaos.Holds},
+		}}
+
+		page := render(t, r.Matrix)
+
+		assert.Contains(t, page, tt.want)
+		assert.Equal(t, tt.scheme == publishedLock, strings.Contains(page, publishedLock), page)
+	}
+}
+
 func TestGridTellsAScenarioFromItsRepetitionOnAnotherResource(t *testing.T) {
 	r := Results{Cells: []Cell{{World: Live, Fault: "gc-pause"}, {World: Live, Fault: "gc-pause/file", Resource: "file"}}}
 
