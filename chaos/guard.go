@@ -30,10 +30,11 @@ const (
 	// without a lock.
 	GuardCAS Guard = "cas"
 
-	// GuardMark is the check proposed by antirez ("Is Redlock safe?"), in which tokens are random
-	// and unordered. A read marks the resource with its token, and writes with any other token are
-	// refused. This protects the value, but a delayed mark locks out the rightful holder. [Guards]
-	// omits it because only one scenario tests it.
+	// GuardMark is the check proposed by antirez ("Is Redlock safe?"). Each holding of the lock has a
+	// unique mark, which is unrelated to its fencing token; see [Register.ReadMarked]. A read leaves
+	// its mark on the resource, and writes with any other mark are refused. This protects the value
+	// unless a read is repeated, but a delayed mark locks out the rightful holder. [Guards] omits it
+	// because only one scenario tests it.
 	GuardMark Guard = "mark"
 )
 

@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"sync"
@@ -41,9 +42,15 @@ func NewRegister(store Store, record func(Event)) *Register {
 // Read returns the current state. An error that does not match [ErrStale] means that the store
 // failed, in which case no event is recorded.
 func (r *Register) Read(client string, token redlock.Token) (Snapshot, error) {
+	return r.ReadMarked(client, token, 0)
+}
+
+// ReadMarked is like [Register.Read], for a store with [GuardMark]. Unless mark is 0, the store
+// receives it in place of the token. The event always records the token.
+func (r *Register) ReadMarked(client string, token redlock.Token, mark int64) (Snapshot, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	found, err := r.store.Read(token)
+	found, err := r.store.Read(cmp.Or(mark, token))
 	switch {
 	case errors.Is(err, ErrStale):
 		r.record(Event{Actor: client, Kind: Refused, Op: Read, Token: token, Text: err.Error()})
@@ -61,9 +68,14 @@ func (r *Register) Read(client string, token redlock.Token) (Snapshot, error) {
 // token. An error that does not match [ErrStale] means that the store failed, in which case no
 // event is recorded.
 func (r *Register) Write(client string, token redlock.Token, base Snapshot, value int) (Snapshot, error) {
+	return r.WriteMarked(client, token, 0, base, value)
+}
+
+// WriteMarked is like [Register.Write], with a mark as in [Register.ReadMarked].
+func (r *Register) WriteMarked(client string, token redlock.Token, mark int64, base Snapshot, value int) (Snapshot, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	err := r.store.Write(token, base, value)
+	err := r.store.Write(cmp.Or(mark, token), base, value)
 	switch {
 	case errors.Is(err, ErrStale):
 		r.record(Event{Actor: client, Kind: Refused, Op: Wrote, Token: token, Value: value, Text: err.Error()})

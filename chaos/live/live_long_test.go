@@ -287,8 +287,10 @@ func checkGuardProtects(t *testing.T, stores resource.Stores) {
 
 	unguarded := runScenarioOn(t, stores, pool, "gc-pause", "redlock", chaos.NoGuard)
 	guarded := runScenarioOn(t, stores, pool, "gc-pause", "redlock", chaos.GuardReadsWrites)
+	marked := runScenarioOn(t, stores, pool, "gc-pause", "redlock-published", chaos.GuardMark)
 
 	assertOutcome(t, chaos.Breaks, unguarded)
+	assertOutcome(t, chaos.Holds, marked)
 	assertOutcome(t, chaos.Holds, guarded)
 	assert.Equal(t, 1, guarded.Verdict.Refusals, describe(guarded))
 	require.NoError(t, stores.Close())

@@ -160,7 +160,7 @@ func TestTokenGuardsNeverRefuseTheHolder(t *testing.T) {
 // The marks that antirez proposes in "Is Redlock safe?" have no order, so a late client can displace
 // the current holder.
 func TestGuardMarkMayRefuseTheHolder(t *testing.T) {
-	for _, scheme := range []string{"single", "redlock"} {
+	for _, scheme := range []string{"single", "redlock-published", "redlock"} {
 		t.Run(scheme, func(t *testing.T) {
 			history, verdict := mustRun(t, "cas-token", scheme, chaos.GuardMark)
 
@@ -171,6 +171,29 @@ func TestGuardMarkMayRefuseTheHolder(t *testing.T) {
 			assert.GreaterOrEqual(t, refusal.At, write.At, "the holder must write before it is displaced:\n%v", history)
 		})
 	}
+}
+
+// A mark that belonged to the client, or to the token of a lock without tokens, would pass this write.
+func TestGuardMarkRefusesADelayedWriteOfTheSameClientsEarlierHolding(t *testing.T) {
+	scenario := chaos.Scenario{TTL: time.Second, Play: func(s *chaos.Script) {
+		one := s.Client(1)
+		one.Acquire()
+		one.Read()
+		one.SendWrite()
+		one.Leave()
+		one.Acquire()
+		one.Read()
+		one.DeliverWrite()
+		assert.True(t, one.Refused(), "the earlier holding's write")
+		one.Write()
+		assert.False(t, one.Refused(), "the current holding's write")
+	}}
+	scheme, err := schemes.ByName("redlock-published")
+	require.NoError(t, err)
+
+	history, _, err := sim.Play(scenario, scheme, chaos.GuardMark, nil)
+
+	assert.NoError(t, err, "history:\n%v", history)
 }
 
 // "Distributed locks with Redis" lists freedom from deadlock under "Safety and liveness guarantees".

@@ -9,7 +9,9 @@ var casToken = chaos.Scenario{
 	Source: `antirez, "Is Redlock safe?": a random token, and compare-and-set at the resource`,
 	About:  "client 1 is paused past its lease; an unordered token protects the data if the resource compares it, but may lock out the rightful holder",
 	TTL:    lease,
-	Expect: onOneAndFive(randomTokens),
+	Expect: map[string]chaos.Expectation{
+		"single": randomTokens, "redlock-published": randomTokens, "redlock-one": randomTokens, "redlock": randomTokens,
+	},
 	Play: func(s *chaos.Script) {
 		one, two := s.Client(1), s.Client(2)
 		one.Acquire()
@@ -52,11 +54,11 @@ func lateMark(s *chaos.Script, one, two *chaos.Client) {
 	one.WaitForLeaseEnd()
 	two.Acquire()
 	two.Read()
-	s.Note("the read marks the resource with client 2's token, so only client 2 may write")
+	s.Note("the read leaves client 2's mark on the resource, so only client 2 may write")
 	two.Write()
 	one.Continue()
 	one.Read()
-	s.Note("the late read moves the mark to client 1: this guard cannot tell that its token is the older one")
+	s.Note("the late read moves the mark to client 1: this guard cannot tell that its mark is the older one")
 	two.Write()
 	if two.Refused() && two.InLease() {
 		s.Note("the resource REFUSED THE RIGHTFUL HOLDER: client 2 has the lock, but client 1 has the mark")

@@ -29,7 +29,7 @@ import (
 //   - It has no fencing token (Kleppmann, "Making the lock safe with fencing").
 var redlockNaive = chaos.Scheme{
 	Name:    "redlock-naive",
-	About:   "a deliberately flawed Redlock without an elapsed-time check or a token; neither the published algorithm nor redsync",
+	About:   "a deliberately flawed Redlock that asks the masters in turn and ignores the elapsed time; no token, and neither the published algorithm nor redsync",
 	Masters: 5,
 	Open: func(env chaos.Env) (chaos.Locker, error) {
 		return naiveClient{env, transport.NewMasters(env.Masters, env.Clock)}, nil

@@ -31,6 +31,7 @@ type client struct {
 	lastRequest *transport.Request // last request counted as a step
 	inside      bool               // considers itself the holder
 	share       chaos.Share        // share given by the latest grant
+	mark        int64              // mark of the latest grant; 0 unless the guard is chaos.GuardMark
 	asking      bool               // is waiting for the lock
 	wrote       bool               // has sent a write
 	done        bool
@@ -88,6 +89,15 @@ func (s simulated) Random(d time.Duration) time.Duration {
 	return time.Duration(s.world.random.Uint64N(uint64(d)))
 }
 
+// NewMark takes the mark from a counter, which is as good as a random number because the guard only
+// tests marks for equality. Drawing a number would change the schedule of every stored plan.
+func (s simulated) NewMark() {
+	if s.world.plan.Guard == chaos.GuardMark {
+		s.world.lastMark++
+		s.mark = s.world.lastMark
+	}
+}
+
 // Think works for the time given in the plan and then checks the lease, as many real clients do.
 func (s simulated) Think(hold chaos.Hold) error {
 	s.clock.Sleep(workContext(hold, s.world.plan.Work), s.world.plan.Work)
@@ -112,8 +122,9 @@ func workContext(hold chaos.Hold, work time.Duration) context.Context {
 
 func (s simulated) Read(token redlock.Token) (found chaos.Snapshot, err error) {
 	s.stepAndStall("read")
+	mark := s.mark // the request may arrive after the next grant
 	failed := s.store.call(context.Background(), func() {
-		found, err = s.world.register(s.share.Slot).Read(s.name, token)
+		found, err = s.world.register(s.share.Slot).ReadMarked(s.name, token, mark)
 	})
 	return found, errors.Join(failed, err)
 }
@@ -122,8 +133,9 @@ func (s simulated) Write(token redlock.Token, base chaos.Snapshot, value int) (n
 	s.stepAndStall("write")
 	s.wrote = true
 	s.store.lateRequest, s.lateWrite = s.lateWrite, 0
+	mark := s.mark // the request may arrive after the next grant
 	failed := s.store.call(context.Background(), func() {
-		now, err = s.world.register(s.share.Slot).Write(s.name, token, base, value)
+		now, err = s.world.register(s.share.Slot).WriteMarked(s.name, token, mark, base, value)
 	})
 	return now, errors.Join(failed, err)
 }

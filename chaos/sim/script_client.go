@@ -162,10 +162,10 @@ func (c *scriptClient) SendWrite(base chaos.Snapshot, value int) (string, error)
 	if c.lease == nil {
 		return "", errNoLock
 	}
-	token, sentAt := c.lease.hold.Token(), c.world.kernel.now
+	token, mark, sentAt := c.lease.hold.Token(), c.mark, c.world.kernel.now
 	c.sent = func() (chaos.Snapshot, error) {
 		c.world.tracePacket(Packet{Client: c.name, Sent: sentAt, Takes: c.world.kernel.now - sentAt})
-		return c.world.register(0).Write(c.name, token, base, value)
+		return c.world.register(0).WriteMarked(c.name, token, mark, base, value)
 	}
 	return "", nil
 }

@@ -3,8 +3,6 @@
 package suite
 
 import (
-	"cmp"
-
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
@@ -21,14 +19,14 @@ func ExpectedOfSoak(scheme string, guard chaos.Guard) chaos.Outcome {
 	if scheme == "redlock-drift" {
 		scheme = "redlock" // the search omits it, because only its drift allowance differs
 	}
+	if guard == chaos.GuardMark {
+		guard = chaos.GuardCAS // the search omits this guard, which needs no token either
+	}
 	switch {
 	case guard == chaos.GuardCAS && scheme == "redlock-naive":
 		return chaos.Holds // it takes a partition that never heals to block its clients
 	case guard == chaos.GuardWrites && scheme == "redlock-shared":
 		return chaos.Breaks // the search omits this guard, but the writers are like redlock's
-	case guard == chaos.GuardMark:
-		// The search omits this guard. Like fencing, it stops a paused holder only if it has a token.
-		return cmp.Or(sim.Expected(scheme, "client-pause", chaos.GuardReadsWrites), chaos.Holds)
 	}
 	for _, fault := range soakFaults {
 		if sim.Expected(scheme, fault, guard) == chaos.Breaks {

@@ -30,10 +30,12 @@ func TestExpectedOfSoakFollowsTheSimulation(t *testing.T) {
 	}
 }
 
-func TestExpectedOfSoakNeedsCASForALockWithoutTokens(t *testing.T) {
-	for _, guard := range chaos.AllGuards() {
-		holds := ExpectedOfSoak("redlock-naive", guard) == chaos.Holds
+func TestExpectedOfSoakNeedsCASOrAMarkForALockWithoutTokens(t *testing.T) {
+	for _, scheme := range []string{"redlock-naive", "redlock-published"} {
+		for _, guard := range chaos.AllGuards() {
+			holds := ExpectedOfSoak(scheme, guard) == chaos.Holds
 
-		assert.Equal(t, guard == chaos.GuardCAS, holds, "guard %s", guard)
+			assert.Equal(t, guard == chaos.GuardCAS || guard == chaos.GuardMark, holds, "%s with guard %s", scheme, guard)
+		}
 	}
 }

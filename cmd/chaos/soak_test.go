@@ -5,6 +5,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -106,6 +107,16 @@ func TestConcludeSoakMapsEachVerdictToAnExitStatus(t *testing.T) {
 			assert.ErrorIs(t, err, tt.want)
 			assert.Contains(t, out.String(), tt.wantText)
 		})
+	}
+}
+
+func TestConcludeSoakExpectsALockWithoutTokensToBreakATokenGuard(t *testing.T) {
+	for _, scheme := range []string{"redlock-naive", "redlock-published/3"} {
+		config := soak.Config{Scheme: chaos.Scheme{Name: scheme}, Guard: chaos.GuardWrites}
+
+		err := concludeSoak(io.Discard, config, soak.Result{Outcome: chaos.Holds})
+
+		assert.ErrorIs(t, err, status(unexpected), scheme)
 	}
 }
 

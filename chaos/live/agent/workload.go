@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/live/resource"
 	"github.com/quorumlock/quorumlock/chaos/scenarios/workload"
 )
 
@@ -35,6 +36,14 @@ func (p *process) Elapsed() time.Duration { return p.setup.Stopwatch.Elapsed() }
 
 // Random implements workload.Host.
 func (p *process) Random(d time.Duration) time.Duration { return rand.N(d) }
+
+// NewMark gives a new holding a random mark, if the guard needs one.
+func (p *process) NewMark() {
+	const maxMark = 1<<53 - 1 // the largest integer that a Redis script handles exactly
+	if s := p.setup; s.Marks {
+		p.Resource = resource.Client{URL: s.Resource, Name: s.Name, Mark: 1 + rand.Int64N(maxMark)}
+	}
+}
 
 // Think implements workload.Host. It blocks if the BeforeWrite breakpoint is set.
 func (p *process) Think(chaos.Hold) error {

@@ -36,10 +36,10 @@ func Serve(register *chaos.Register) (*Server, error) {
 	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /read", handle(func(op operation) (chaos.Snapshot, error) {
-		return register.Read(op.Client, op.Token)
+		return register.ReadMarked(op.Client, op.Token, op.Mark)
 	}))
 	mux.HandleFunc("POST /write", handle(func(op operation) (chaos.Snapshot, error) {
-		return register.Write(op.Client, op.Token, op.Base, op.Value)
+		return register.WriteMarked(op.Client, op.Token, op.Mark, op.Base, op.Value)
 	}))
 	s := &Server{listener: listener, http: &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}}
 	go s.http.Serve(listener) // returns on Close
@@ -56,6 +56,7 @@ func (s *Server) Close() error { return s.http.Close() }
 type operation struct {
 	Client string
 	Token  redlock.Token
+	Mark   int64          `json:",omitzero"`
 	Base   chaos.Snapshot `json:",omitzero"` // writes only: the snapshot the client read earlier
 	Value  int            `json:",omitzero"` // writes only
 }
@@ -84,17 +85,18 @@ func handle(apply func(operation) (chaos.Snapshot, error)) http.HandlerFunc {
 type Client struct {
 	URL  string // http://host:port
 	Name string // name of the lock client
+	Mark int64  // mark of the client's current holding; 0 unless the guard is [chaos.GuardMark]
 }
 
 // Read returns the current value. If the guard refuses, the error matches [chaos.ErrStale].
 func (c Client) Read(token redlock.Token) (chaos.Snapshot, error) {
-	return c.send("/read", operation{Client: c.Name, Token: token})
+	return c.send("/read", operation{Client: c.Name, Token: token, Mark: c.Mark})
 }
 
 // Write sets the value and returns it with its new version. If the guard refuses, the error matches
 // [chaos.ErrStale].
 func (c Client) Write(token redlock.Token, base chaos.Snapshot, value int) (chaos.Snapshot, error) {
-	return c.send("/write", operation{Client: c.Name, Token: token, Base: base, Value: value})
+	return c.send("/write", operation{Client: c.Name, Token: token, Mark: c.Mark, Base: base, Value: value})
 }
 
 // send posts op to the resource. If the guard refuses it, the error matches [chaos.ErrStale].

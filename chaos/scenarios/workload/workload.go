@@ -38,6 +38,12 @@ type Host interface {
 	Think(chaos.Hold) error
 }
 
+// A markingHost is a [Host] that supports [chaos.GuardMark].
+type markingHost interface {
+	// NewMark chooses the mark that the client's Resource sends until the next call.
+	NewMark()
+}
+
 // A Resource is what the lock protects. If its guard refuses an operation, the error matches
 // [chaos.ErrStale].
 type Resource interface {
@@ -93,6 +99,9 @@ func (c *Client) Run(ctx context.Context, kind chaos.Workload, times int) (write
 func (c *Client) Acquire(timeout time.Duration) (chaos.Hold, error) {
 	for end := c.Host.Elapsed() + timeout; ; c.Sleep(RetryDelay) {
 		hold, err := c.ask(end - c.Host.Elapsed())
+		if host, ok := c.Host.(markingHost); ok && err == nil {
+			host.NewMark()
+		}
 		if err == nil || c.Host.Elapsed() >= end {
 			return hold, err
 		}
