@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -53,7 +52,7 @@ var majoritySemaphore = chaos.Scheme{
 	Masters:        5,
 	SeveralHolders: true,
 	Open: func(env chaos.Env) (chaos.Locker, error) {
-		return semaphoreClient{env, transport.NewMasters(env.Masters, env.Clock)}, nil
+		return semaphoreClient{newPlainClient(env)}, nil
 	},
 }
 
@@ -61,27 +60,22 @@ var majoritySemaphore = chaos.Scheme{
 // high-latency masters to reply.
 func semaphoreTimeout(env chaos.Env) time.Duration { return env.TTL / 2 }
 
-type semaphoreClient naiveClient
+type semaphoreClient struct{ plainClient }
 
 func (c semaphoreClient) Acquire(ctx context.Context, name string) (chaos.Hold, error) {
-	value, err := newValue(c.env)
+	a, err := c.newAttempt(name, semaphoreTimeout(c.env))
 	if err != nil {
 		return nil, fmt.Errorf("acquire %q: %w", name, err)
 	}
-	h := &naiveHold{env: c.env, masters: c.masters, request: transport.Request{
-		Kind: transport.Kind{Slots: Limit}, AnySlot: true,
-		Name: name, Value: value, Token: 1, TTL: c.env.TTL, Retention: c.env.TTL, Timeout: semaphoreTimeout(c.env),
-	}}
-	n := len(c.env.Masters)
-	for master := range n {
-		h.granted = append(h.granted, master) // each request goes to all masters
-	}
+	a.request.Kind = transport.Kind{Slots: Limit}
+	a.request.AnySlot, a.request.Token = true, 1
+	h := &naiveHold{attempt: a}
 	h.begin()
 	admitted := h.broadcast(ctx, transport.OpAcquire)
 	h.request.AnySlot = false
-	if admitted < quorum.Majority(n) {
+	if err := h.checkMajority(admitted, nil); err != nil {
 		h.broadcast(ctx, transport.OpRelease)
-		return nil, fmt.Errorf("acquire %q: %w: %d of %d masters granted the lock", name, redlock.ErrHeld, admitted, n)
+		return nil, fmt.Errorf("acquire %q: %w", name, err)
 	}
 	return semaphoreHold{h}, nil
 }
