@@ -70,7 +70,8 @@ func (r Run) checkProgramLimits(result, earlier Result) error {
 	)
 	attemptsGrow := earlier.longestAttempt > longAttempt && result.longestAttempt > grownShare*earlier.longestAttempt
 	switch {
-	case errors.Is(result.Err, chaos.ErrNoExtend), errors.Is(result.Err, chaos.ErrNoExpiry):
+	case errors.Is(result.Err, chaos.ErrNoExtend), errors.Is(result.Err, chaos.ErrNoExpiry),
+		errors.Is(result.Err, errors.ErrUnsupported):
 		return masters.Unsupported("%v", result.Err)
 	case attemptsGrow:
 		return masters.Unsupported("one attempt took %.1f leases, and a longer lease does not help; "+
