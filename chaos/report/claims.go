@@ -190,7 +190,11 @@ func (t trial) testsPeer() bool {
 func (r Results) resolveTrial(t *trial) {
 	t.Outcome, t.Result = chaos.Inconclusive, string(untried)
 	if t.at.scheme == publishedLock {
-		t.at.scheme = r.publishedOr(standIn(t.at.guard))
+		standIn := fiveMasters
+		if t.at.guard.UsesTokens() {
+			standIn = flawedLock // the trial is about a lock without tokens
+		}
+		t.at.scheme = r.publishedOr(standIn)
 		t.What += " (" + t.at.scheme + ")"
 	}
 	target := map[string]string{Live: "chaos SCENARIO", Sim: "search FAULT"}[t.world]
@@ -218,8 +222,8 @@ func (r Results) resolveTrial(t *trial) {
 	t.Outcome, t.Result = c.safety()
 }
 
-// publishedLock is the scheme that implements Redlock as Redis publishes it.
-const publishedLock = "redlock-published"
+// The scheme that implements Redlock as Redis publishes it, and the control that is flawed on purpose.
+const publishedLock, flawedLock = "redlock-published", "redlock-naive"
 
 // publishedOr returns publishedLock, unless r has results only for the other scheme, as do those of
 // release 0.17 and earlier.
@@ -228,15 +232,6 @@ func (r Results) publishedOr(other string) string {
 		return other
 	}
 	return publishedLock
-}
-
-// standIn returns the scheme that replaces publishedLock in a trial with the given guard, if the
-// results lack that lock. A trial that checks tokens is about a lock that has none.
-func standIn(guard chaos.Guard) string {
-	if guard.UsesTokens() {
-		return flawedLock
-	}
-	return fiveMasters
 }
 
 // safety returns the cell's outcome with respect to safety alone, and a description of it. A run

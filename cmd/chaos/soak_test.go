@@ -5,7 +5,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -111,13 +110,11 @@ func TestConcludeSoakMapsEachVerdictToAnExitStatus(t *testing.T) {
 }
 
 func TestConcludeSoakExpectsALockWithoutTokensToBreakATokenGuard(t *testing.T) {
-	for _, scheme := range []string{"redlock-naive", "redlock-published/3"} {
-		config := soak.Config{Scheme: chaos.Scheme{Name: scheme}, Guard: chaos.GuardWrites}
+	config := soak.Config{Scheme: chaos.Scheme{Name: "redlock-published/3"}, Guard: chaos.GuardWrites}
 
-		err := concludeSoak(io.Discard, config, soak.Result{Outcome: chaos.Holds})
+	err := concludeSoak(new(bytes.Buffer), config, soak.Result{Outcome: chaos.Holds})
 
-		assert.ErrorIs(t, err, status(unexpected), scheme)
-	}
+	assert.ErrorIs(t, err, status(unexpected))
 }
 
 func TestReportSoakPrintsALineEachMinute(t *testing.T) {

@@ -27,7 +27,8 @@ type Client struct {
 	Polls    bool // retry single attempts even if Locker is a chaos.Waiter
 }
 
-// A Host is the machine or process that a client runs on.
+// A Host is the machine or process that a client runs on. If it has a method NewMark, the client
+// calls that after each grant; see [chaos.GuardMark].
 type Host interface {
 	// Elapsed returns the time since the start of the run, on the observer's clock.
 	Elapsed() time.Duration
@@ -36,12 +37,6 @@ type Host interface {
 	// Think simulates the work between the client's read and its write. If it returns an error, the
 	// client does not write.
 	Think(chaos.Hold) error
-}
-
-// A markingHost is a [Host] that supports [chaos.GuardMark].
-type markingHost interface {
-	// NewMark chooses the mark that the client's Resource sends until the next call.
-	NewMark()
 }
 
 // A Resource is what the lock protects. If its guard refuses an operation, the error matches
@@ -99,7 +94,7 @@ func (c *Client) Run(ctx context.Context, kind chaos.Workload, times int) (write
 func (c *Client) Acquire(timeout time.Duration) (chaos.Hold, error) {
 	for end := c.Host.Elapsed() + timeout; ; c.Sleep(RetryDelay) {
 		hold, err := c.ask(end - c.Host.Elapsed())
-		if host, ok := c.Host.(markingHost); ok && err == nil {
+		if host, ok := c.Host.(interface{ NewMark() }); ok && err == nil {
 			host.NewMark()
 		}
 		if err == nil || c.Host.Elapsed() >= end {
