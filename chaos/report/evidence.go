@@ -3,7 +3,7 @@ package report
 import "github.com/quorumlock/quorumlock/chaos"
 
 // evidence describes findings that the overview table does not show.
-func (r Results) evidence() string { return sentences(r.plainLockFailures(), r.mailedTwice()) }
+func (r Results) evidence() string { return sentences(r.mailedTwice(), r.plainLockFailures()) }
 
 // plainLockFailures describes where a plain SET NX lock, the most common choice on a single Redis,
 // did worse than the single-server lock in the overview table. Both use one server, so the number

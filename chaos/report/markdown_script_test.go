@@ -81,7 +81,7 @@ func TestMakeResultsCopiesTheWholeOverviewIntoTheREADME(t *testing.T) {
 			read, err := makeResults(t, tt.run, passingProperties)
 			require.NoError(t, err)
 
-			want := readmeTop + "\n" + forREADME(tt.run.overviewMarkdown()) + "\n" + readmeBottom
+			want := readmeTop + "\n" + tt.run.overviewMarkdown() + "\n" + readmeBottom
 			assert.Equal(t, want, read("README.md"))
 			assert.Equal(t, "the twin", read("docs/results/timeline-fencing.svg"))
 		})

@@ -75,7 +75,7 @@ func TestPageOpensWithTheConclusionSeparateFootnotesAndTitledAdvice(t *testing.T
 
 			assertContainsAll(t, text, "<b>"+r.conclusion()+"</b>", "<h2>"+adviceTitle+"</h2>")
 			for _, note := range r.overview().Notes {
-				assert.Contains(t, text, "<p>"+note.ForPage()+"</p>")
+				assert.Contains(t, text, "<p>"+note.Text+"</p>")
 			}
 		})
 	}

@@ -43,14 +43,9 @@ const (
 	overviewEnd   = "<!-- end of the table -->\n"
 )
 
-var (
-	// overview captures from the bold conclusion up to the sentence that introduces the pictures. If a
-	// run supports no conclusion, the overview starts with the explanation of fencing.
-	overview = regexp.MustCompile(`(?ms)^((?:\*\*|With \*fencing).*?\n)\n[^\n]*\n\n!\[`)
-
-	// shortened matches a line that ends with a shorter version of itself for the README.
-	shortened = regexp.MustCompile(`.* <!-- README: (.*) -->`)
-)
+// overview captures from the bold conclusion up to the sentence that introduces the pictures. If a
+// run supports no conclusion, the overview starts with the explanation of fencing.
+var overview = regexp.MustCompile(`(?ms)^((?:\*\*|With \*fencing).*?\n)\n[^\n]*\n\n!\[`)
 
 // withOverview copies the overview from the report into the README.
 func withOverview(readme, report string) (string, error) {
@@ -63,5 +58,5 @@ func withOverview(readme, report string) (string, error) {
 	if !found {
 		return "", errors.New("README.md lacks the comments around its table")
 	}
-	return top + overviewStart + "\n" + shortened.ReplaceAllString(match[1], "$1") + "\n" + overviewEnd + bottom, nil
+	return top + overviewStart + "\n" + match[1] + "\n" + overviewEnd + bottom, nil
 }
