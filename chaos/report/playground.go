@@ -2,9 +2,6 @@ package report
 
 import (
 	"bytes"
-	"compress/gzip"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"html/template"
 	"slices"
@@ -30,7 +27,6 @@ func SavePlayground(path string, engine *play.Engine) error {
 func (p page) save(path, name string, engine *play.Engine, programs []Lock) (err error) {
 	if engine != nil {
 		p.Playground, err = engine.Section(p.addresses(programs), p.Table)
-		err = errors.Join(err, p.pack())
 	} else if p.Table != nil {
 		p.Recorded, err = play.Recorded(*p.Table)
 	}
@@ -42,25 +38,6 @@ func (p page) save(path, name string, engine *play.Engine, programs []Lock) (err
 		return fmt.Errorf("render the page: %w", err)
 	}
 	return write("the page", path, b.Bytes())
-}
-
-// pack shrinks the page to offset the size of the engine. It moves the search timelines into
-// compressed JSON, which page.js unpacks on demand.
-func (p *page) pack() (err error) {
-	timelines := map[string]string{}
-	for c := range p.cells {
-		if c.World != Live && c.Story != nil {
-			var html strings.Builder
-			err = errors.Join(err, pageTemplate.ExecuteTemplate(&html, "timeline", c))
-			timelines[c.ID] = html.String()
-			c.Timeline = timeline{}
-		}
-	}
-	var b bytes.Buffer
-	w := gzip.NewWriter(&b)
-	err = errors.Join(err, json.NewEncoder(w).Encode(timelines), w.Close())
-	p.Packed = b.Bytes()
-	return err
 }
 
 // addresses maps the anchor of each cell that can be simulated to its playground address.

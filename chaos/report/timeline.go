@@ -21,9 +21,7 @@ type timeline struct {
 	Rows    []timelineRow
 	Faults  []chaos.FaultKind // kinds of fault drawn as bands
 	Tokens  play.ShortTokens
-	// Past is set if a holder is drawn working past its lease. The search does not record when
-	// leases expire.
-	Past bool
+	Past    bool // a holder is drawn working past its lease
 	// Delays is set if a row has a flight. The table then has an extra column, of no width, for them.
 	Delays bool
 }

@@ -109,8 +109,8 @@ func mostInformative(cells []Cell) int {
 // GuardAbout returns the description of the cell's guard.
 func (v cellView) GuardAbout() string { return guardAbout[v.Guard] }
 
-// newCellView returns the template data for c. If s is nil or the scenario could not run, the view
-// has no timeline.
+// newCellView returns the template data for c. Only a scenario that ran, and has a story, gets a
+// timeline.
 func newCellView(c Cell, s *Story) cellView {
 	expected := "as expected"
 	switch {
@@ -134,7 +134,10 @@ func newCellView(c Cell, s *Story) cellView {
 	for _, e := range s.Events {
 		events = append(events, c.Guard.Judged(e))
 	}
-	v.Timeline = newTimeline(events, c.Guard)
+	// A search does not record when a lease expires, so only the playground can draw its runs.
+	if c.World == Live {
+		v.Timeline = newTimeline(events, c.Guard)
+	}
 	// The cell's counts cover all schedules, but its story shows only one, so recount.
 	if c.World == Sim {
 		found := check.Judge(events, check.Criteria{Guard: c.Guard})

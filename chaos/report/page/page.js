@@ -1,6 +1,5 @@
 'use strict';
-// This script expands the run lists, reveals link targets, copies commands, and decompresses
-// timelines, which are stored compressed on pages that include the playground.
+// This script expands the run lists, reveals link targets, and copies commands.
 
 const foldedIn = (parent) => [...parent.querySelectorAll('noscript.folded')];
 
@@ -61,13 +60,3 @@ function addCopyButtons(parent) {
   }
 }
 addCopyButtons(document);
-
-let timelines;
-document.addEventListener('toggle', async ({target}) => {
-  const run = target.querySelector(':scope > .run'), packed = document.getElementById('timelines');
-  if (!run || !packed || run.querySelector('.timeline')) return;
-  const bytes = Uint8Array.from(atob(JSON.parse(packed.textContent)), (c) => c.charCodeAt(0));
-  const all = await (timelines ??= new Response(new Response(bytes).body.pipeThrough(new DecompressionStream('gzip'))).json());
-  run.insertAdjacentHTML('beforeend', all[run.id] ?? '');
-  delete all[run.id];
-}, true);
