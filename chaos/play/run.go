@@ -8,6 +8,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/check"
 	"github.com/quorumlock/quorumlock/chaos/internal/infer"
 	"github.com/quorumlock/quorumlock/chaos/sim"
+	"github.com/quorumlock/quorumlock/internal/tokenless"
 )
 
 // A Run holds everything that the page displays about one simulated run.
@@ -19,7 +20,7 @@ type Run struct {
 	Events   []Event
 	Trace    sim.Trace
 	Outcome  chaos.Outcome
-	Verdict  string      // one sentence
+	Verdict  string      // one sentence, and another if the guard has no tokens to check
 	Stops    bool        // the run holds only because locking stops while a server is down
 	Why      string      // explanation of an overview scenario; "" for other runs
 	Missing  []string    // notes about faults that this lock was not exposed to
@@ -68,7 +69,7 @@ func (r *Run) describe(scheme chaos.Scheme, h chaos.History, v check.Verdict, re
 	}
 	r.Plan.Masters = scheme.Masters
 	r.Outcome = v.Outcome
-	r.Verdict = r.explainVerdict(scheme, v)
+	r.Verdict = strings.TrimSpace(r.explainVerdict(scheme, v) + " " + tokenless.Note(scheme.Name, r.Plan.Guard))
 	for _, g := range []chaos.Guard{chaos.GuardReadsWrites, chaos.GuardCAS} {
 		if v.Corruptions > 0 && r.Mend == "" && g != r.Plan.Guard && rerunWith(g) == chaos.Holds {
 			r.Mend = g

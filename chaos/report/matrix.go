@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/check"
+	"github.com/quorumlock/quorumlock/internal/tokenless"
 )
 
 // A grid arranges the cells of one world in a matrix, with a row for each fault or scenario and a
@@ -94,7 +95,12 @@ func (c Cell) summary() string {
 	if !c.AsExpected() {
 		text += " EXPECTED " + string(c.Expected)
 	}
-	return text
+	return text + c.tokenRemark()
+}
+
+// tokenRemark keeps a reader from blaming fencing for the break of a lock without tokens.
+func (c Cell) tokenRemark() string {
+	return textIf(tokenless.Defeats(c.Scheme, c.Guard), "; the lock has no token")
 }
 
 // Symptom returns a short phrase describing the cell's most serious finding.

@@ -94,6 +94,15 @@ func TestMatrixComparesOnlyThePublishedLockWithThisProjectsClient(t *testing.T) 
 	}
 }
 
+func TestReportsSayThatALockHasNoTokenForItsGuard(t *testing.T) {
+	for scheme, want := range map[string]bool{publishedLock: true, "setnx": true, plainLock: false, fiveMasters: false} {
+		r := Results{Cells: []Cell{{World: Sim, Fault: "late-write", Scheme: scheme, Guard: chaos.GuardWrites}}}
+
+		assertContainsIff(t, want, sentences(render(t, r.Terminal)), "has no token")
+		assertContainsIff(t, want, pageBody(t, r, nil), "writes; the lock has no token")
+	}
+}
+
 func TestGridTellsAScenarioFromItsRepetitionOnAnotherResource(t *testing.T) {
 	r := Results{Cells: []Cell{{World: Live, Fault: "gc-pause"}, {World: Live, Fault: "gc-pause/file", Resource: "file"}}}
 

@@ -306,7 +306,7 @@ func TestTimelineRendersTheStoriesOfEarlierReleases(t *testing.T) {
 		stories, err := LoadStories(path)
 		require.NoError(t, err)
 		for _, s := range stories {
-			view := newCellView(Cell{Guard: s.Guard}, &s)
+			view := newCellView(Cell{World: Live, Guard: s.Guard}, &s)
 
 			require.NoError(t, pageTemplate.ExecuteTemplate(io.Discard, "timeline", view), path)
 			assert.NotContains(t, labelsOf(view.Timeline), "", "%s: %v", path, s.Key)

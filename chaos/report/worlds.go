@@ -109,6 +109,9 @@ func mostInformative(cells []Cell) int {
 // GuardAbout returns the description of the cell's guard.
 func (v cellView) GuardAbout() string { return guardAbout[v.Guard] }
 
+// GuardName returns the cell's guard for the table of totals.
+func (v cellView) GuardName() string { return string(v.Guard) + v.tokenRemark() }
+
 // newCellView returns the template data for c. Only a scenario that ran, and has a story, gets a
 // timeline.
 func newCellView(c Cell, s *Story) cellView {

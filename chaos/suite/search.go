@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"runtime/debug"
+	"slices"
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
@@ -17,6 +18,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/sim"
 	"github.com/quorumlock/quorumlock/chaos/suite/cmdline"
 	"github.com/quorumlock/quorumlock/chaos/suite/progress"
+	"github.com/quorumlock/quorumlock/internal/tokenless"
 )
 
 // A Search specifies which combinations (cells) of scheme, fault, guard and workload to simulate,
@@ -31,14 +33,19 @@ type Search struct {
 	brief bool // see sim.Budget
 }
 
-// Cells returns the selected cells.
+// Cells returns the selected cells. Unless s.Guard names it, a guard that checks tokens is not
+// searched with a lock that has none, because the result would be that of no guard.
 func (s Search) Cells() ([]sim.Cell, error) {
 	locks, err1 := choose(schemes.All(), s.Scheme, schemes.ByName)
 	faults, err2 := choose(sim.AllFaults(), s.Fault, sim.FaultByName)
 	guards, err3 := choose(chaos.Guards(), s.Guard, chaos.GuardByName)
 	// An empty workload means that one is chosen at random for each schedule.
 	workloads, err4 := choose([]chaos.Workload{""}, s.Workload, chaos.WorkloadByName)
-	return sim.Cells(locks, faults, guards, workloads[0]), errors.Join(err1, err2, err3, err4)
+	cells := slices.DeleteFunc(sim.Cells(locks, faults, guards, workloads[0]), func(c sim.Cell) bool {
+		testsClaimK6 := c.Scheme.Name == "redlock-published" && c.Fault.Name == "client-pause" && c.Guard == chaos.GuardReadsWrites
+		return s.Guard == "" && tokenless.Defeats(c.Scheme.Name, c.Guard) && !testsClaimK6
+	})
+	return cells, errors.Join(err1, err2, err3, err4)
 }
 
 // Budget validates and returns the search limits.

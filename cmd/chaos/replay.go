@@ -16,6 +16,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/sim"
 	"github.com/quorumlock/quorumlock/chaos/suite/cmdline"
 	"github.com/quorumlock/quorumlock/internal/manual"
+	"github.com/quorumlock/quorumlock/internal/tokenless"
 )
 
 // replayFlags selects a simulated run by plan, by cell in a results file, or by cell and seed. A
@@ -48,6 +49,9 @@ func replayCommand() *cobra.Command {
 			}
 			if err := sim.WriteStory(cmd.OutOrStdout(), scheme, plan); err != nil {
 				return err
+			}
+			if note := tokenless.Note(scheme.Name, plan.Guard); note != "" {
+				fmt.Fprintln(cmd.OutOrStdout(), note)
 			}
 			if r.plan == "" && r.from == "" {
 				return nil

@@ -14,3 +14,11 @@ func Defeats(scheme string, guard chaos.Guard) bool {
 	base, _, _ := strings.Cut(scheme, "/")
 	return guard.UsesTokens() && sim.Expected(base, "late-write", chaos.GuardReadsWrites) == chaos.Breaks
 }
+
+// Note returns a sentence for the reader of a run in which [Defeats] is true, and "" for other runs.
+func Note(scheme string, guard chaos.Guard) string {
+	if !Defeats(scheme, guard) {
+		return ""
+	}
+	return "The lock " + scheme + " has no token, so a guard that checks tokens refuses nothing."
+}
