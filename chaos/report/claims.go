@@ -67,6 +67,8 @@ type trial struct {
 	Outcome chaos.Outcome // Inconclusive if the cell shows nothing about safety
 	Link    string        // link to the cell; "" if it did not run
 	Command string
+
+	impossible bool // these masters cannot run it
 }
 
 // A side is the direction in which a piece of evidence points. Negating a side swaps against and
@@ -130,7 +132,7 @@ func (r Results) judge(c *claim) {
 		return
 	}
 	sides := map[side]int{}
-	missing, flipped := 0, 0
+	missing, impossible, flipped := 0, 0, 0
 	controlled := true
 	for i := range c.Trials {
 		t := &c.Trials[i]
@@ -140,6 +142,8 @@ func (r Results) judge(c *claim) {
 			missing++
 			if t.testsPeer() {
 				c.Command = "make chaos PEERS=all"
+			} else if t.impossible {
+				impossible++
 			}
 		case t.listed:
 			sides[t.side]++
@@ -154,6 +158,10 @@ func (r Results) judge(c *claim) {
 		c.Finding = fmt.Sprintf("Runs supporting the claim: %d. Runs against it: %d.", sides[inFavor], sides[against])
 	}
 	switch {
+	case missing > 0 && impossible == missing: // repeating the run would not help
+		c.Ruling = untried
+		c.Finding = fmt.Sprintf("Runs that are not possible on these masters: %d of %d.", missing, len(c.Trials)) +
+			textIf(r.usedMiniredis(), " They need real Redis.")
 	case missing > 0:
 		c.Ruling = untried
 		c.Command = cmp.Or(c.Command, "make chaos")
@@ -220,6 +228,7 @@ func (r Results) resolveTrial(t *trial) {
 		t.Command = fmt.Sprintf("make replay PLAN='%s'", c.Plan)
 	}
 	t.Outcome, t.Result = c.safety()
+	t.impossible = c.impossible()
 }
 
 // The scheme that implements Redlock as Redis publishes it, and the control that is flawed on purpose.

@@ -215,12 +215,11 @@ func (r Results) limits() []string {
 		fmt.Sprintf("The run took %.0f s on one machine with %s.", r.Meta.DurationS, plural(r.Meta.CPUs, "CPU")),
 	}
 	if n := live.tested(); n > 0 {
-		coverage := fmt.Sprintf("The harness ran %s of scenario, lock and guard on %s masters (%s).",
-			plural(n, "combination"), r.Meta.Nodes, r.Meta.Redis)
-		limits = append(limits, strings.TrimSpace(coverage+" "+r.fallbacks()))
+		where := fmt.Sprintf("%s masters (%s).", r.Meta.Nodes, r.Meta.Redis)
 		if r.usedMiniredis() {
-			limits = append(limits, "No real redis-server was used. The masters were miniredis instances inside the harness.")
+			where = "miniredis, inside the harness. No real redis-server was used."
 		}
+		limits = append(limits, sentences("The harness ran", plural(n, "combination"), "of scenario, lock and guard on", where, r.fallbacks()))
 	}
 	if n := sim.tested(); n > 0 {
 		schedules := 0

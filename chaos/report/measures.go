@@ -52,14 +52,20 @@ func (r Results) availabilityTable() [][]string {
 	return table
 }
 
-// Explanations of the availability table and its last column.
-const (
-	availabilityAbout = "The harness killed servers and counted how many attempts still got the lock. The last column is one measurement of " +
-		"the time to the next grant after the leader (with Redis, the first master) was killed."
-	failoverAbout = "One Redis grants no lock until a replica replaces it. The times with \"Sentinel\" come from three real Sentinels, " +
-		"whose default for down-after-milliseconds is 30000. For \"detection +\", the harness promoted a replica immediately, so add the time that " +
-		"your system needs to detect a failure."
-)
+// availabilityAbout explains the availability table.
+const availabilityAbout = "The harness killed servers and counted how many attempts still got the lock. The last column is one measurement of " +
+	"the time to the next grant after the leader (with Redis, the first master) was killed."
+
+// failoverAbout explains the kinds of time that appear in the availability table's last column.
+func (r Results) failoverAbout() string {
+	hasSentinels := func(m Measures) bool { return len(m.Sentinel) > 0 }
+	omitsDetection := func(m Measures) bool { return !hasSentinels(m) && m.OmitsDetection() }
+	return sentences("One Redis grants no lock until a replica replaces it.",
+		textIf(slices.ContainsFunc(r.Measures, hasSentinels),
+			`The times with "Sentinel" come from three real Sentinels, whose default for down-after-milliseconds is 30000.`),
+		textIf(slices.ContainsFunc(r.Measures, omitsDetection),
+			`For "detection +", the harness promoted a replica immediately, so add the time that your system needs to detect a failure.`))
+}
 
 // clusterSizeNote explains that the consensus systems tolerated fewer failures than Redlock only
 // because they had fewer servers. It returns "" if the run measured no three-member cluster.

@@ -47,7 +47,7 @@ func TestTerminalSumsUpACompleteRunOnOneScreen(t *testing.T) {
 			for _, a := range r.recommendations() {
 				assert.Contains(t, lastScreen, cmp.Or(a.brief, a.String()))
 			}
-			assert.Contains(t, sentences(text), "all as expected")
+			assert.Contains(t, sentences(text), "Every run ended as the harness predicted.")
 		})
 	}
 }
@@ -60,18 +60,18 @@ func TestTerminalReportsWhetherAllOutcomesWereExpected(t *testing.T) {
 	}{
 		{
 			name:  "unexpected outcome",
-			extra: Cell{Verdict: chaos.Holds, Expected: chaos.Breaks},
-			want:  "; 1 NOT as expected.",
+			extra: Cell{Fault: "eviction", Scheme: "single", Guard: chaos.NoGuard, Verdict: chaos.Holds, Expected: chaos.Breaks},
+			want:  "NOT as predicted: eviction (single, no guard).",
 		},
 		{
 			name:  "busy machine",
 			extra: Cell{Verdict: chaos.Inconclusive, Expected: chaos.Breaks, Busy: true},
-			want:  "1 inconclusive; the others as expected.",
+			want:  "Every run with a result ended as",
 		},
 		{
 			name:  "impossible fault",
 			extra: Cell{Verdict: chaos.Inconclusive, Expected: chaos.Inconclusive, Why: "there is no replica"},
-			want:  "1 not possible; all as expected.",
+			want:  "Every run ended as",
 		},
 	}
 	for _, tt := range tests {

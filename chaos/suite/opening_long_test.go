@@ -50,8 +50,8 @@ client 1 resumes as if it still held the lock
 client 1 is REFUSED by the store, because token 1 is stale
   => No update is lost: the store accepted 1 write, and the counter is 1.
 
-The other locks and faults follow. A combination is one lock, one scenario or
-kind of fault, and one guard: a check in the database, such as fencing, or none.
+This story numbers the tokens from 1. Real tokens are usually large numbers,
+based on the clocks of the servers, which Redlock calls masters.
 
 `
 

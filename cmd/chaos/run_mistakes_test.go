@@ -35,7 +35,7 @@ func TestRunStopsALockThatBreaksABasicRule(t *testing.T) {
 	t.Parallel()
 	lock := testlock.Command(oneMaster, "no-nx") // overwrites another holder's key
 
-	assertVerdict(t, lock, allScenarios, unexpected, "1 combination run")
+	assertVerdict(t, lock, allScenarios, unexpected, "tested 1 combination of")
 }
 
 // chaos must not stop before it can give the advice that fits this bug.

@@ -160,9 +160,16 @@ func TestRunIsInconclusiveIfNothingWasSelectedForALockThatItShouldTest(t *testin
 	assert.Contains(t, verdictOn("b", results.Cells, false), "need a lock with tokens")
 }
 
-func TestCountCombinationsCallsNoImpossibleOneRun(t *testing.T) {
-	impossible := report.Cell{World: report.Live, Verdict: chaos.Inconclusive, Expected: chaos.Inconclusive, Why: "no replicas"}
-	results := report.Results{Cells: []report.Cell{{World: report.Live}, impossible, impossible, {World: report.Sim}}}
+func TestCountCombinationsGivesTheReasonForEachImpossibleOne(t *testing.T) {
+	noLease := report.Cell{World: report.Live, Verdict: chaos.Inconclusive, Expected: chaos.Inconclusive, Why: "the lock has no lease"}
+	noReplica := noLease
+	noReplica.Why = "start a replica: masters of this kind cannot have replicas"
+	results := report.Results{Cells: []report.Cell{{World: report.Live}, noLease, noReplica, noReplica, {World: report.Sim}}}
+	assert.NotContains(t, countCombinations(results), "real Redis")
 
-	assert.Equal(t, "1 combination run, 2 not possible, 1 searched in simulation", countCombinations(results))
+	results.Meta.Nodes = "embedded"
+	assert.Equal(t, `the harness has tested 2 combinations of lock, fault and guard.
+Not possible: 1 more, because the lock has no lease.
+Not possible: 2 more, because they need real Redis.
+`, countCombinations(results))
 }

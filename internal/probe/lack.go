@@ -24,11 +24,11 @@ type Lack struct {
 
 func (l *Lack) Error() string { return l.Cause + ". " + l.Advice }
 
-// lackOf builds a Lack from err. A [prereq.Error] supplies its own cause and possibly a fix. Without
+// lackOf builds a Lack from err, with advice that starts with goal. A [prereq.Error] supplies its own cause and possibly a fix. Without
 // a fix, the advice is to install a server or, if one is already installed, to rerun with the given
 // settings to see the full error.
-func lackOf(cause string, err error, settings ...string) *Lack {
-	const run, maxRunes = "To use only real Redis, run: ", 110
+func lackOf(goal, cause string, err error, settings ...string) *Lack {
+	const maxRunes = 110
 	known, ok := errors.AsType[*prereq.Error](err)
 	if ok {
 		cause = known.Error() // not truncated, because Docker puts the reason last
@@ -38,13 +38,13 @@ func lackOf(cause string, err error, settings ...string) *Lack {
 	l := &Lack{Cause: collapseSpace(cause), fixesCause: ok && known.Command != ""}
 	switch install := prereq.Install(prereq.Redis); {
 	case l.fixesCause:
-		l.Advice = run + known.Command
+		l.Advice = goal + ", run: " + known.Command
 	case prereq.Find("redis-server", "valkey-server", os.Getenv("REDLOCK_REDIS_SERVER")) != "":
 		l.Advice = "To see the whole error, run: " + cmdline.Suggest("run", settings...)
 	case install != "":
-		l.Advice = run + install
+		l.Advice = goal + ", run: " + install
 	default:
-		l.Advice = "To use only real Redis, install Redis 6.2 or later, or Valkey."
+		l.Advice = goal + ", install Redis 6.2 or later, or Valkey."
 	}
 	return l
 }
@@ -54,7 +54,7 @@ func lackIn(pool *masters.Pool, scenario, what string, err error) *Lack {
 	if err == nil {
 		return nil
 	}
-	l := lackOf(fmt.Sprintf("%s: %s", what, rootCause(err)), err, "NODES="+pool.String(), "SCENARIO="+scenario)
+	l := lackOf("To use only real Redis", fmt.Sprintf("%s: %s", what, rootCause(err)), err, "NODES="+pool.String(), "SCENARIO="+scenario)
 	l.OfMachine = scenario == clockScenario && errors.Is(err, masters.ErrUnsupported)
 	if scenario == clockScenario && runtime.GOOS != "linux" {
 		l.Advice = "There is no fix on this system: the harness can step a real server's clock only on Linux."

@@ -64,11 +64,12 @@ func First(ctx context.Context, kinds []masters.Kind) (Choice, error) {
 // Kind starts a master of the given kind and exercises the operations that most scenarios need.
 // Even on failure, the returned Choice holds the best parent folder found.
 func Kind(ctx context.Context, kind masters.Kind) (Choice, *Lack) {
+	const goal = "To use real Redis"
 	const rerunSetting = "NODES=process" // suggested only if a server is installed
 	about, err := kind.Available(ctx)
 	choice := Choice{Kind: kind, About: about}
 	if err != nil {
-		return choice, lackOf(withoutCauses(err), err, rerunSetting)
+		return choice, lackOf(goal, withoutCauses(err), err, rerunSetting)
 	}
 	failed, err := tryIn(ctx, kind, "")
 	if _, inContainers := kind.(masters.Containers); inContainers {
@@ -83,7 +84,7 @@ func Kind(ctx context.Context, kind masters.Kind) (Choice, *Lack) {
 	}
 	if err != nil {
 		problem := fmt.Sprintf("%s cannot %s a master: %s", about, failed, rootCause(err))
-		return choice, lackOf(problem, err, rerunSetting)
+		return choice, lackOf(goal, problem, err, rerunSetting)
 	}
 	return choice, nil
 }

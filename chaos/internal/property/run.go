@@ -13,9 +13,11 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/internal/property/execute"
 	"github.com/quorumlock/quorumlock/chaos/internal/property/gen"
+	"github.com/quorumlock/quorumlock/chaos/live/soak"
 	"github.com/quorumlock/quorumlock/internal/await"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
@@ -34,22 +36,22 @@ func (env *Env) runAllOnServers(t *testing.T, scripts []gen.Script, sys execute.
 	pools, err := env.OpenServers()
 	testenv.NoError(t, err)
 
-	const maxConcurrent, casesPerProgressLine = 8, 6
+	const maxConcurrent = 8
 	runs := make([]execute.Run, len(scripts))
 	slots := make(chan struct{}, maxConcurrent)
 	var ended atomic.Int32
+	stopProgress := soak.Every(10*time.Second, func() {
+		fmt.Fprintf(os.Stderr, "   ... %d of %d cases done\n", ended.Load(), len(scripts))
+	})
 	err = await.All(t.Context(), len(scripts), func(ctx context.Context, i int) (err error) {
 		slots <- struct{}{}
 		defer func() { <-slots }()
 
-		if runs[i], err = env.Compare(ctx, scripts[i], sys, pools); err != nil {
-			return err
-		}
-		if n := int(ended.Add(1)); n%casesPerProgressLine == 0 {
-			fmt.Fprintf(os.Stderr, "   ... %d of %d cases done\n", n, len(scripts))
-		}
-		return nil
+		runs[i], err = env.Compare(ctx, scripts[i], sys, pools)
+		ended.Add(1)
+		return err
 	})
+	stopProgress()
 	if f, failed := errors.AsType[*execute.Failure](err); failed {
 		env.Fail(t, f.Violated, env.ShrinkOnServers(t.Context(), f.Run, f.Violated, pools))
 	}
