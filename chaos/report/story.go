@@ -223,22 +223,19 @@ const (
 )
 
 // lastingFaults are the kinds of fault that have a duration. All other faults are treated as
-// instantaneous, unless the history records their end or their planned duration.
+// instantaneous, unless the history records their end.
 var lastingFaults = []chaos.FaultKind{chaos.FaultPause, chaos.FaultKill, chaos.FaultPartition, chaos.FaultClock}
 
 // lasts reports whether a fault is still in effect after its injection.
 func lasts(fault chaos.Event) bool {
-	return infer.Duration(fault) > 0 || slices.Contains(lastingFaults, fault.Fault) && fault.FaultName != failedOver
+	return slices.Contains(lastingFaults, fault.Fault) && fault.FaultName != failedOver
 }
 
 // faultClass returns the CSS class for the fault of e.
 func faultClass(e chaos.Event) string { return string(cmp.Or(e.Fault, "other")) }
 
-// sendsLateWrite reports whether e is the sending of a write that the network delays. A plan's
-// fault of the same name has an amount, and marks only the injection.
-func sendsLateWrite(e chaos.Event) bool {
-	return e.Kind == chaos.Began && e.FaultName == lateWrite && e.Amount == 0
-}
+// sendsLateWrite reports whether e is the sending of a write that the network delays.
+func sendsLateWrite(e chaos.Event) bool { return e.Kind == chaos.Began && e.FaultName == lateWrite }
 
 // faultSpans returns a span for each fault. A lasting fault with no known end extends to the end of
 // the run.

@@ -3,7 +3,6 @@ package report
 import (
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -113,13 +112,10 @@ func TestTimelineDrawsNoArrowUnlessBothItsEndsWereRecorded(t *testing.T) {
 	sent := chaos.Event{Actor: "1", Kind: chaos.Began, Fault: chaos.FaultPacket, FaultName: "late-write"}
 	delivered := chaos.Event{Actor: "1", Kind: chaos.Ended, Fault: chaos.FaultPacket, FaultName: "late-write"}
 	wrote := chaos.Event{Actor: "1", Kind: chaos.Wrote}
-	planned := sent
-	planned.Amount = time.Second
 
 	for name, history := range map[string]chaos.History{
-		"a plan's injection": {planned, delivered, wrote},
-		"no delivery":        {sent, wrote},
-		"no arrival":         {sent, delivered},
+		"no delivery": {sent, wrote},
+		"no arrival":  {sent, delivered},
 	} {
 		assert.False(t, newTimeline(history, chaos.NoGuard).Delays, name)
 	}

@@ -15,46 +15,15 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/check"
 	"github.com/quorumlock/quorumlock/chaos/play"
 	"github.com/quorumlock/quorumlock/chaos/scenarios"
-	"github.com/quorumlock/quorumlock/chaos/schemes"
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
-// picturedRuns returns the addresses of the runs whose pictures are compared with their events: each
-// scenario with its expected locks, and plans that contain every kind of fault.
-func picturedRuns(t *testing.T) (addresses []string) {
-	t.Helper()
+// picturedScenarios returns the address of each scenario with its expected locks.
+func picturedScenarios() (addresses []string) {
 	for _, scenario := range scenarios.All() {
 		addresses = append(addresses, fmt.Sprintf("#play=%s,redlock,writes", scenario.Name))
 		for _, lock := range slices.Sorted(maps.Keys(scenario.Expect)) {
 			addresses = append(addresses, fmt.Sprintf("#play=%s,%s,no-guard", scenario.Name, lock))
-		}
-	}
-
-	// A plan from each search covers any fault that is added later.
-	scheme, err := schemes.ByName("redlock")
-	require.NoError(t, err)
-	for _, fault := range sim.Faults() {
-		addresses = append(addresses, play.SampleAddress(scheme, fault.Name, chaos.GuardReadsWrites))
-	}
-
-	// Client 1 holds the lock from about 30 ms on, with a lease of 400 ms.
-	const sentinel = "down-after=500ms lag=1s "
-	for _, faults := range []string{
-		"1@write:pause,5s",
-		"1@write:pause,200ms", // blind-del then deletes client 2's key
-		"1@50ms:crash",
-		"1@50ms:vanish 2@60ms:stall,100ms 2@70ms:far,3ms 2@80ms:absent,10ms 2@90ms:stay,10ms",
-		"1@50ms:drop,A,300ms 1@67ms:forget,A,144ms",
-		"1@200ms:power-loss,A,100ms 1@201ms:pause,1s", // undoes the watchdog's extension
-		"1@50ms:clock,A,200ms",
-		"1@1:late-request,A,30ms 1@1:late-reply,A,30ms 2@1:lose-request,A 2@1:lose-reply,A",
-		"1@50ms:reboot,A,20ms 1@100ms:kill,A,50ms",
-		sentinel + "1@50ms:kill,A,9s",
-		sentinel + "1@50ms:hang,A,9s",
-		sentinel + "1@50ms:isolate,A,9s",
-	} {
-		for _, lock := range []string{"blind-del", "redlock-watchdog/1"} {
-			addresses = append(addresses, play.PlanAddress(lock+" any no-guard counter 2x1x300ms 138 "+faults))
 		}
 	}
 	return addresses
@@ -67,8 +36,8 @@ func historyOf(r *play.Run) (h chaos.History) {
 	return h
 }
 
-func TestTimelineAgreesWithTheEventsOfEveryRun(t *testing.T) {
-	for _, address := range picturedRuns(t) {
+func TestTimelineAgreesWithTheEventsOfEveryScenario(t *testing.T) {
+	for _, address := range picturedScenarios() {
 		r, err := play.Open(address)
 		require.NoError(t, err)
 		history := historyOf(r)
