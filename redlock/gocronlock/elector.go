@@ -40,7 +40,8 @@ type Elector struct {
 
 // StartElector returns an elector that campaigns for leadership until [Elector.Close] is called or
 // ctx is done. If the leader's process dies, another takes over within the TTL. The elector
-// survives master outages and reports them as [redlock.Client.Lead] does.
+// survives master outages and reports them as [redlock.Client.Lead] does. If a shutdown cancels
+// ctx, pass context.WithoutCancel(ctx), or the leader resigns while its jobs are still running.
 //
 // A job that starts immediately is skipped while an old leader is still running, as in a rolling
 // deploy, or while a dead leader's lease lasts.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -67,6 +68,55 @@ func startElectionCandidate(
 	require.NoError(t, err)
 	s.Start()
 	return c
+}
+
+// The package comment's elector must keep the lock while the scheduler's Shutdown waits for a job.
+func TestDocumentedElectorLeadsUntilItsJobHasFinished(t *testing.T) {
+	documented := testenv.ReadPage(t, "doc.go").Section("The elector").Find(`StartElector\((.*), locks`)
+	tests := map[string]struct {
+		derive      func(context.Context) context.Context
+		wantOverlap bool
+	}{
+		"ctx":                        {derive: func(ctx context.Context) context.Context { return ctx }, wantOverlap: true},
+		"context.WithoutCancel(ctx)": {derive: context.WithoutCancel},
+	}
+	require.Contains(t, tests, documented)
+	assert.False(t, tests[documented].wantOverlap, "the package comment passes %s", documented)
+
+	for name, tt := range tests {
+		synctest.Test(t, func(t *testing.T) {
+			locks := redlocktest.New(t)
+			var running atomic.Int32
+			var overlapped atomic.Bool
+			serve := func(ctx context.Context) {
+				elector := gocronlock.StartElector(tt.derive(ctx), locks.NewClient(), "scheduler")
+				defer elector.Close()
+				s, err := gocron.NewScheduler(gocron.WithDistributedElector(elector))
+				assert.NoError(t, err)
+				defer s.Shutdown()
+				_, err = s.NewJob(gocron.DurationJob(time.Second), gocron.NewTask(func() {
+					if running.Add(1) > 1 {
+						overlapped.Store(true)
+					}
+					time.Sleep(4 * time.Second)
+					running.Add(-1)
+				}), gocron.WithSingletonMode(gocron.LimitModeReschedule))
+				assert.NoError(t, err)
+				s.Start()
+				<-ctx.Done()
+			}
+			leaderCtx, stopLeader := context.WithTimeout(t.Context(), 1500*time.Millisecond) // during its first job
+			defer stopLeader()
+			standbyCtx, stopStandby := context.WithTimeout(t.Context(), 8*time.Second)
+			defer stopStandby()
+
+			go serve(leaderCtx)
+			synctest.Wait()
+			serve(standbyCtx)
+
+			assert.Equal(t, tt.wantOverlap, overlapped.Load(), "whether two jobs overlap with %s", name)
+		})
+	}
 }
 
 func TestElectorCloseWaitsForTheRelease(t *testing.T) {
