@@ -3,6 +3,8 @@ package sql_test
 import (
 	"context"
 	"database/sql"
+	"log"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -53,6 +55,32 @@ func TestRunPeriodicRetriesAJobThatPanics(t *testing.T) {
 		assert.Equal(t, 2, attempts, "the job must panic, commit, and then be skipped")
 		assert.Len(t, f.db.ids, 1)
 	})
+}
+
+func TestRunPeriodicLogsAHungJobButNoShutdown(t *testing.T) {
+	const limit = time.Hour // as in startDaily
+	tests := map[string]struct {
+		work, shutdownAfter time.Duration
+		wantLog             string
+	}{
+		"a job hangs":            {work: 3 * limit, shutdownAfter: 2 * limit, wantLog: `^.* job report must stop: .*expired.*\n$`},
+		"a shutdown during work": {work: time.Second, shutdownAfter: time.Second / 2, wantLog: `^$`},
+		"a job succeeds":         {work: time.Second, shutdownAfter: 2 * limit, wantLog: `^$`},
+	}
+	defer log.SetOutput(log.Writer())
+	for name, test := range tests {
+		synctest.Test(t, func(t *testing.T) {
+			var logged strings.Builder
+			log.SetOutput(&logged)
+			f := newHealthyFleet(t)
+			ctx, cancel := context.WithTimeout(t.Context(), test.shutdownAfter)
+			defer cancel()
+
+			<-f.startDaily(ctx, f.masters.Client, func(context.Context) { time.Sleep(test.work) })
+
+			assert.Regexp(t, test.wantLog, logged.String(), name)
+		})
+	}
 }
 
 func TestShutdownFreesAJobsLockOnlyIfItWaitsForRunPeriodic(t *testing.T) {
