@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/go-sql-driver/mysql"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -250,4 +251,64 @@ func TestGuardNeedsExactlyTheDocumentedPrivileges(t *testing.T) {
 	// The role cannot run the statement that creates the table, which needs a privilege on the schema.
 	_, err := app.Exec(tokens.CreateStatement())
 	require.ErrorContains(t, err, "permission denied for schema")
+}
+
+// retryRow returns the row of go.md's retry table that names the error code.
+func retryRow(t *testing.T, code string) string {
+	t.Helper()
+	return readGuide(t).Section("Errors, and whether to retry").Find(`(?m)^\|[^|]*` + code + `.*`)
+}
+
+func TestRetryAfterADeadlockRepeatsOnlyWhatWasCommittedBefore(t *testing.T) {
+	require.Contains(t, retryRow(t, "1213"), "| Yes")
+	server := mariaTestbed(t)
+	defer func(original fence.Table) { tokens = original }(tokens)
+	tokens = server.tokens
+	tests := map[string]struct {
+		afterWrite []string
+		wantAdded  int
+	}{
+		"one transaction":    {wantAdded: 1},
+		"an implicit commit": {afterWrite: []string{`BEGIN`}, wantAdded: 2},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			b := server.withNewTables(t)
+			ctx, s, _ := b.start(defaultSettings)
+			err := withItem(ctx, s.locks, s.db, "mug", func(ctx context.Context, tx *sql.Tx) error {
+				require.NoError(t, s.add(ctx, tx))
+				for _, statement := range test.afterWrite {
+					_, err := tx.ExecContext(ctx, statement)
+					require.NoError(t, err)
+				}
+				return b.deadlock(tx)
+			})
+			require.ErrorIs(t, err, &mysql.MySQLError{Number: 1213})
+
+			require.NoError(t, s.addInWithItem(ctx))
+
+			stock, err := s.read(ctx, s.db)
+			require.NoError(t, err)
+			assert.Equal(t, initialStock+test.wantAdded, stock)
+		})
+	}
+}
+
+func TestRetryAfterASerializationFailureCommitsOnce(t *testing.T) {
+	require.Contains(t, retryRow(t, "40001"), "| Yes")
+	b := postgresTestbed(t).withNewTables(t)
+	ctx, s, _ := b.start(" default_transaction_isolation=serializable")
+	err := withItem(ctx, s.locks, s.db, "mug", func(ctx context.Context, tx *sql.Tx) error {
+		require.NoError(t, s.add(ctx, tx))
+		mustExec(t, b.open(), `UPDATE job SET done = true`) // after tx has taken its snapshot
+		_, err := tx.ExecContext(ctx, `DELETE FROM job`)
+		return err
+	})
+	require.True(t, isConflict(err), "want SQLSTATE 40001, got %v", err)
+
+	require.NoError(t, s.addInWithItem(ctx))
+
+	stock, err := s.read(ctx, s.db)
+	require.NoError(t, err)
+	assert.Equal(t, initialStock+1, stock)
 }
