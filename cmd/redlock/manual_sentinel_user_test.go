@@ -25,9 +25,11 @@ const sentinelUserLine = `locks on >.*`
 func TestSentinelUserIsTheSameOnBothPages(t *testing.T) {
 	want := sentinelSection(t).Find(sentinelUserLine)
 
-	got := readPage(t, "docs/operate/upgrading.md").FindAll(sentinelUserLine)
+	added := sentinelSection(t).Section("Adding authentication").FindAll(sentinelUserLine)
+	upgraded := readPage(t, "docs/operate/upgrading.md").FindAll(sentinelUserLine)
 
-	assert.Equal(t, []string{want, want}, got, "upgrading.md shows the user in the steps for two versions")
+	assert.Equal(t, []string{want}, added, "the steps in one-redis.md")
+	assert.Equal(t, []string{want}, upgraded, "the step in upgrading.md")
 }
 
 func TestSentinelUserLetsEachClientFollowAFailover(t *testing.T) {

@@ -21,7 +21,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// These tests add authentication to three running Sentinels, with the steps of upgrading.md:
+// These tests add authentication to three running Sentinels, with the steps of one-redis.md:
 //
 //  1. Add the lock user to each Sentinel, and set sentinel-pass, the password that it sends to the other Sentinels.
 //  2. Restart the clients with that user's credentials.
@@ -135,23 +135,23 @@ type upgradeStep struct {
 	credentials string
 }
 
-// upgradeSteps returns the numbered steps in page order. The page indents their commands by nine spaces.
+// upgradeSteps returns the numbered steps in page order. The page indents their commands by seven spaces.
 func upgradeSteps(t *testing.T) (steps []upgradeStep) {
 	t.Helper()
-	section := readPage(t, "docs/operate/upgrading.md").Section("From 0.10 or earlier")
-	stepNumber := regexp.MustCompile(`\n +\d\. `)
+	section := sentinelSection(t).Section("Adding authentication")
+	stepNumber := regexp.MustCompile(`\n\d\. `)
 	stepTexts := stepNumber.Split(section.Text, -1)[1:] // without the introduction
 	for _, text := range stepTexts {
 		step := upgradeStep{
-			commands:    regexp.MustCompile(`(?m)^ {9}.+`).FindAllString(text, -1),
+			commands:    regexp.MustCompile(`(?m)^ {7}.+`).FindAllString(text, -1),
 			credentials: regexp.MustCompile(`\w+:\w+@`).FindString(text),
 		}
-		require.NotZero(t, step, "a step in upgrading.md has neither indented commands nor user:password@:\n%s", text)
+		require.NotZero(t, step, "a step in one-redis.md has neither indented commands nor user:password@:\n%s", text)
 
 		steps = append(steps, step)
 	}
 
-	require.Len(t, steps, 3, "steps in upgrading.md")
+	require.Len(t, steps, 3, "steps in one-redis.md")
 	return steps
 }
 
