@@ -4,6 +4,16 @@ package chaos_test
 
 // This file builds what the properties share, before any test runs.
 
+// On real servers, a safety violation that a slow machine cannot explain fails at once: a token that
+// does not grow, or a lost update despite fencing. So do a second valid lease, a holder without a
+// majority of keys, and a master that had the holder's key but does not keep it for the whole lease,
+// unless an injected fault accounts for them. Any other difference from the simulation is retried with
+// twice the lease. It fails if it appears three times, or in the fifth attempt. The REPEATED line counts
+// these runs.
+//
+// A measured stall can make a run INCONCLUSIVE. A property without a conclusive run says NOT TESTED,
+// which is a failure only with QUORUMLOCK_REQUIRE=1.
+
 import (
 	"os"
 	"testing"

@@ -45,8 +45,8 @@ type Row struct {
 // A Cell describes the effects of a single fault that occurs at a random time.
 type Cell struct {
 	Fault      string  `json:"fault"`
-	TwoHolders Chance  `json:"two_holders"` // per lock name
-	Damage     Chance  `json:"damage"`      // lost update despite fencing every read and write
+	TwoHolders Chance  `json:"two_holders"` // per lock name; High is the formula's result times Tolerance
+	Damage     Chance  `json:"damage"`      // lost update despite fencing; no formula gives Value, so read High
 	DoubleRuns float64 `json:"double_runs"` // expected total across all lock names
 }
 
@@ -62,7 +62,7 @@ type Estimate struct {
 // moments when the lock is at risk, so their Value is usually less than Events / Runs.
 type Chance struct {
 	Estimate
-	Events int   `json:"events"`
+	Events int   `json:"events"` // 0, like Runs, if the chance was computed
 	Runs   int   `json:"runs"`
 	Basis  Basis `json:"basis,omitempty"` // empty if obtained by counting
 }

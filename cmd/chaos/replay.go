@@ -33,10 +33,19 @@ func replayCommand() *cobra.Command {
 		Short: "Print the events of a simulated run",
 		Long: `Print the events of a simulated run. There are three ways to select the run:
   - its plan, as printed by chaos search: SCHEME[/MASTERS] FAULT GUARD WORKLOAD CLIENTSxROUNDS[xWORK] SEED, then
-    settings such as waits or for=5s (see ` + manual.URL("docs/harness/search.md") + `), and then
-    the faults as CLIENT@WHEN:FAULT,MASTER,DURATION, where WHEN is a step, a time such as 120ms, or write
+    any settings, and the faults as CLIENT@WHEN:FAULT[,MASTER][,DURATION], where WHEN is a step, a time such as 120ms,
+    or write, which is just before the first write (see ` + manual.URL("docs/harness/search.md") + `)
   - --from with --scheme, --fault and --guard: the run in a results file that breaks the lock
-  - --scheme, --fault, --guard and --seed: the random schedule with that seed`,
+  - --scheme, --fault, --guard and --seed: the random schedule with that seed
+
+With the setting waits, clients wait in Acquire instead of polling. With for=5s, up to 128 clients (instead of 9) acquire
+the lock repeatedly, and their progress is checked. Then lease= sets the lease, rest= limits the time between calls, and
+leads calls Lead instead of Do. The faults can then be stall, pause, crash, vanish, reboot and hang, as well as far (sets
+a client's latency), absent (delays its request) and stay (delays its release).
+
+The setting sentinel gives master A replicas and Sentinels, with down-after=, lag= (of replication), wait= (WAIT's
+timeout) and max-lag= (min-replicas-max-lag). 1@5s:kill,A,1m kills A, and restarts it empty a minute later.
+2@5s:isolate,A,1m partitions A and clients 1 and 2 from everything but the resource for a minute.`,
 		Example: `  chaos replay 'redlock client-pause no-guard counter 2x1 15 2@7:pause,861ms'
   chaos replay --from out/results.json --scheme redlock --fault client-pause --guard no-guard
   chaos replay --scheme redlock --fault client-pause --guard no-guard --seed 15`,

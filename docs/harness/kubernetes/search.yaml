@@ -9,6 +9,10 @@
 #
 # To use more pods, update completions, parallelism, every /8, and the merge job's file list.
 #
+# The merge warns about three kinds of input. It merges a shard that reached its own --time. It counts
+# the same shard only once, under any name. If shards share schedules, as 0/2 and 0/4 do, it counts
+# those schedules twice.
+#
 # To run the search on Slurm instead of Kubernetes:
 #
 #     sbatch --array=0-7 --wrap 'out/chaos search --shard $SLURM_ARRAY_TASK_ID/8 --out out/shard-$SLURM_ARRAY_TASK_ID.json'
