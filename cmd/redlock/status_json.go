@@ -14,7 +14,7 @@ type lockStatus struct {
 	Key     string        `json:"key"`
 	State   redlock.State `json:"state"`
 	Holder  string        `json:"holder,omitempty"`
-	LeftMS  *int64        `json:"left_ms"` // null unless a quorum has one value with a known expiry
+	LeftMS  *int64        `json:"left_ms"` // until the key expires; null if not taken, without expiry, or without +pttl
 	Waiters int           `json:"waiters"`
 	Quorum  int           `json:"quorum"`
 	Masters []masterLock  `json:"masters"`
@@ -22,12 +22,12 @@ type lockStatus struct {
 
 	Lock       string        `json:"lock"` // differs from Key for slots above 0
 	Slot       int           `json:"slot"`
-	Token      redlock.Token `json:"token,omitempty"` // 0 if the masters cannot tell
-	Holders    []holder      `json:"holders,omitempty"`
-	Readers    []holder      `json:"readers,omitempty"` // holders that are readers on a quorum
-	GateClosed bool          `json:"gate_closed,omitempty"`
-	Slots      []lockStatus  `json:"slots,omitempty"`  // if set, the other fields describe slot 0
-	Advice     []string      `json:"advice,omitempty"` // human-readable blockages and remedies
+	Token      redlock.Token `json:"token,omitempty"`       // absent if the masters' replies do not reveal it
+	Holders    []holder      `json:"holders,omitempty"`     // each client that holds or may hold the lock
+	Readers    []holder      `json:"readers,omitempty"`     // holders that are readers on a quorum
+	GateClosed bool          `json:"gate_closed,omitempty"` // new readers must wait for a writer
+	Slots      []lockStatus  `json:"slots,omitempty"`       // if set, the other fields describe slot 0
+	Advice     []string      `json:"advice,omitempty"`      // human-readable blockages and remedies
 
 	left time.Duration
 }
@@ -47,10 +47,10 @@ type masterLock struct {
 // A holder is the JSON form of a [redlock.Holder].
 type holder struct {
 	Holder   string             `json:"holder"`
-	Kind     redlock.HolderKind `json:"kind"`
+	Kind     redlock.HolderKind `json:"kind"` // exclusive, reader, foreign or other type
 	LeftMS   *int64             `json:"left_ms"`
 	Token    redlock.Token      `json:"token,omitempty"`
-	Since    time.Time          `json:"since_about,omitzero"`
+	Since    time.Time          `json:"since_about,omitzero"` // the grant time, usually to within 2 s
 	Masters  int                `json:"masters"`
 	Finished bool               `json:"finished,omitempty"`
 	Revoked  bool               `json:"revoked,omitempty"`

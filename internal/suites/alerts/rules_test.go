@@ -27,6 +27,10 @@ func requests(process string, master int, operation, outcome string) string {
 		`redlock_node="%d",redlock_operation=%q,redlock_outcome=%q}`, process, master, operation, outcome)
 }
 
+// Each "unless" in the rules catches a failure that happens before Prometheus first scrapes the series,
+// when increase has no earlier value to compare with. A series counts as new after a gap of more than
+// 3 minutes, so one failed scrape does not repeat an old alert. A process that restarts and reaches
+// exactly its old count within a shorter gap raises no new alert.
 func TestAlertsFireOnceForEachNewFailure(t *testing.T) {
 	alertOf := map[string]string{
 		lost:                "LockLost",
@@ -65,6 +69,9 @@ func TestAlertsFireOnceForEachNewFailure(t *testing.T) {
 	}
 }
 
+// The first three failed acquisitions do not count. So a master that fails only acquisitions raises the
+// alert after 14 minutes with one acquisition a minute, and may raise none with fewer than one every
+// 3 minutes.
 func TestAlertsNameEachFailingMaster(t *testing.T) {
 	const first, second = `{alertname="MasterFailing",redlock_node="0"}`, `{alertname="MasterFailing",redlock_node="1"}`
 	tests := map[string]scenario{
