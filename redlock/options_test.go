@@ -1,5 +1,21 @@
 package redlock_test
 
+// To add an option:
+//
+//  1. Add the function to options.go, and state the default in its doc comment. Set clientOnly if all
+//     of a client's locks must share the value.
+//  2. Add a field to settings.go, with its default in defaults and its validation in check.
+//  3. In this file, add a row to optionEffects, or to elsewhere if the option is client-only or needs
+//     its own test. Add invalid values to TestAcquireRefusesInvalidOptions.
+//  4. In simtest, make the random plans use the option, or the search fails with "no plan has used".
+//     Follow OtherLibraries for a client's option, or Background for a call's:
+//     - In internal/plan/plan.go, add a field to ClientSpec or CallerSpec.
+//     - In internal/plan/generate_clients.go or generate_callers.go, give the field a random value.
+//     - In internal/verify/options.go, turn the field into the option with add or addIf.
+//     - In shrink_test.go, add the field to optionalClientFields or optionalCallerFields, so that the
+//       search can remove it from a failing plan.
+//  5. Run make test.
+
 import (
 	"bytes"
 	"context"
