@@ -195,9 +195,13 @@ func (set *setAcquisition) abandon(ctx context.Context, err error) {
 		}
 	}
 	cancelHolds(granted) // a reentered lock's hold belongs to the outer caller
+	if err == nil {
+		releaseAfterPanic(handles)
+		return
+	}
 	releaseAll(ctx, handles)
 	for _, m := range set.missing {
-		if m.traceDone != nil && err != nil {
+		if m.traceDone != nil {
 			m.traceDone(0, withoutFalseOutage(err))
 		}
 	}

@@ -1,6 +1,9 @@
 package redlock
 
-import "context"
+import (
+	"context"
+	"slices"
+)
 
 // A trace callback may panic, and the caller may recover, as net/http does. If that happens before
 // the caller has the lock's handle, the client must release the lock, because nothing else can.
@@ -18,7 +21,24 @@ func undoOnPanic(f, undo func()) {
 }
 
 // abandon releases a lock that its caller will never receive.
-func (l *Lock) abandon() { giveBack(context.Background(), []*Lock{l}) }
+func (l *Lock) abandon() {
+	l.CancelMinHold()
+	releaseAfterPanic([]*Lock{l})
+}
+
+// releaseAfterPanic is like releaseAll, but always waits for the masters. A release that concluded in
+// the background would call the trace where the caller cannot recover from a second panic.
+func releaseAfterPanic(locks []*Lock) {
+	for _, l := range locks {
+		defer l.grant.release(l) // even if a callback panics again
+	}
+	for _, l := range slices.Backward(locks) {
+		if r, _ := l.grant.release(l); r != nil {
+			defer l.grant.concludeRelease(r)
+			defer r.wait(context.Background(), untilReleased)
+		}
+	}
+}
 
 // abandon deletes the keys of an attempt that was interrupted at any step.
 func (a *attempt) abandon() {

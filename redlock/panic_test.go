@@ -59,6 +59,32 @@ func TestAcquiringCallKeepsNoLockWhicheverCallbackPanics(t *testing.T) {
 	}
 }
 
+// A metric with an invalid label panics in every callback. A panic on another goroutine would end this test's process.
+func TestAcquiringCallSurvivesASecondPanicWithABackgroundRelease(t *testing.T) {
+	for _, names := range [][]string{{"a"}, {"a", "b", "c"}} {
+		t.Run(fmt.Sprint(names), inBubble(func(t *testing.T) {
+			m := newMemoryMasters(1)
+			client, last := m.client(t), names[len(names)-1]
+			opts := []redlock.Option{redlock.WithBackgroundRelease(), redlock.WithTrace(&redlock.Trace{
+				Granted: func(name string, _ redlock.Token, _ time.Duration) {
+					if name == last {
+						panic(errCaller)
+					}
+				},
+				Released: func(string, time.Duration, error) { panic(errCaller) },
+			})}
+
+			assert.Panics(t, func() { client.Acquire(t.Context(), last, opts...) })
+			assert.Panics(t, func() { client.AcquireAll(t.Context(), names, opts...) })
+
+			synctest.Wait()
+			for _, name := range names {
+				assertNoHolder(t, m, name)
+			}
+		}))
+	}
+}
+
 func TestWaiterKeepsNoLockWhicheverCallbackPanics(t *testing.T) {
 	for kindName, kind := range map[string]redlock.Option{"exclusive": redlock.WithExclusive(), "shared": redlock.WithShared()} {
 		for nth, panicked := 1, true; panicked; nth++ {
