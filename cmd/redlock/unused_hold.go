@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"slices"
@@ -41,7 +42,8 @@ const (
 func hadNoEffect(err error) bool {
 	network, _ := errors.AsType[*net.OpError](err)
 	_, heldBack := errors.AsType[redlock.Finding](err) // the master failed the client's inspection
-	return heldBack || transport.IsAnswer(err) || network != nil && network.Op == "dial"
+	refused := transport.IsAnswer(err) || network != nil && network.Op == "dial"
+	return heldBack || refused && !errors.Is(err, io.ErrUnexpectedEOF) // an earlier reply was lost
 }
 
 // withFailure returns a copy of a updated with one more attempt, which failed with err. It ignores

@@ -4,6 +4,7 @@ package main
 
 import (
 	"fmt"
+	"net"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -13,6 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
@@ -181,6 +183,39 @@ func TestRunNamesWhatAFailedAttemptMayHaveLeft(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The master grants the lock, but the connection breaks before the reply, and the retry cannot connect.
+func TestRunWarnsOfAGrantWhoseReplyWasLost(t *testing.T) {
+	t.Parallel()
+	c := startMasters(t, 1)
+	front, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	isGranted := func() bool { return c.masters[0].Client().Exists(t.Context(), "k").Val() == 1 }
+	relay := testnet.RelayTo(c.masters[0].Addr())
+	testnet.ServeOn(t, front, func(conn net.Conn) { relay(replyLosingConn{conn, front, isGranted}) })
+	idle, err := net.Dial("tcp", front.Addr().String()) // reserves the port after the listener has closed
+	require.NoError(t, err)
+	defer idle.Close()
+
+	got := execute(envWith("redis://"+front.Addr().String()), "run", "--key=k", "--wait=0", "--ttl=1h", "true")
+
+	got.assertExit(t, exitNoQuorum, `may keep lock "k"`)
+}
+
+// A replyLosingConn closes itself and its listener instead of writing a reply, once fails returns true.
+type replyLosingConn struct {
+	net.Conn
+	listener net.Listener
+	fails    func() bool
+}
+
+func (c replyLosingConn) Write(reply []byte) (int, error) {
+	if c.fails() {
+		c.listener.Close()
+		c.Close()
+	}
+	return c.Conn.Write(reply)
 }
 
 func TestRunWarnsOfNoHoldIfTheMasterRefusesWrites(t *testing.T) {

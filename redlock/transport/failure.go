@@ -50,6 +50,12 @@ type dialTimeout struct {
 
 func (e *dialTimeout) Unwrap() error { return &e.dial }
 
+// A retryError is the failure of a retry after a lost reply. It also matches io.ErrUnexpectedEOF, so
+// that a failed dial or a refusal does not hide that the first try may have set the key.
+type retryError struct{ error }
+
+func (e retryError) Unwrap() []error { return []error{e.error, io.ErrUnexpectedEOF} }
+
 // IsAnswer reports whether err is an error reply from a server. It returns false for connection
 // errors, and for the LOADING error that a server returns while loading its data.
 func IsAnswer(err error) bool {
