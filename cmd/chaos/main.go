@@ -57,7 +57,7 @@ func run(args []string) int {
 	root := rootCommand()
 	root.SetArgs(masterlist.RedactForCobra(args))
 	root.SetOut(out)
-	err := root.ExecuteContext(ctx)
+	cmd, err := root.ExecuteContextC(ctx)
 	var s status
 	switch {
 	case err == nil:
@@ -65,14 +65,18 @@ func run(args []string) int {
 	case errors.As(err, &s):
 		return int(s)
 	}
-	fmt.Fprintln(os.Stderr, "chaos:", report.Printable(redact(err.Error(), args)))
+	var plans []string
+	if operand := cmd.Flags().Arg(0); strings.HasSuffix(cmd.Use, "[PLAN]") && strings.Contains(operand, " ") {
+		plans = append(plans, operand) // a single word is not a plan, and may be a URL without a scheme
+	}
+	fmt.Fprintln(os.Stderr, "chaos:", report.Printable(redact(err.Error(), args, plans...)))
 	return failed
 }
 
 // redact removes passwords from an error. It works line by line, because [transport.Redact] drops
 // everything after a server's echo of a command, and the last line may be a verdict.
-func redact(text string, args []string) string {
-	lines := strings.Split(masterlist.RedactArguments(text, args), "\n")
+func redact(text string, args []string, plans ...string) string {
+	lines := strings.Split(masterlist.RedactArguments(text, args, plans...), "\n")
 	for i, line := range lines {
 		lines[i] = transport.Redact(line)
 	}

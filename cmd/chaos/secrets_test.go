@@ -42,6 +42,21 @@ func TestOutputOmitsThePasswordOfAMisplacedURL(t *testing.T) {
 	}
 }
 
+func TestErrorsKeepAMistypedPlanAndTheExampleURL(t *testing.T) {
+	const plan = "redlock client-pause no-guard counter 2x1 15 1@3:pause,1s 2@7:861"
+	program, err := os.Executable()
+	require.NoError(t, err)
+
+	for want, args := range map[string][]string{plan: {"replay", plan}, "such as postgres://host/name": {"run", "--resource=x"}} {
+		cmd := exec.CommandContext(testenv.Bounded(t), program, args...)
+		cmd.Dir, cmd.Env = t.TempDir(), append(os.Environ(), programVar+"=1")
+
+		output, _ := cmd.CombinedOutput()
+
+		assert.Contains(t, string(output), want)
+	}
+}
+
 func TestRedactionKeepsTheVerdictAfterAnEchoedCommand(t *testing.T) {
 	unknown := errors.New("ERR unknown command 'auth', with args beginning with: 's3cr3t'")
 	err := endWithVerdict(io.Discard, []string{"./lock"}, report.Results{}, unknown)

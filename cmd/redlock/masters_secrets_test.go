@@ -227,6 +227,19 @@ func TestOutputOmitsThePasswordOfAMisplacedURL(t *testing.T) {
 	}
 }
 
+// The name ends in the reserved suffix, so that each command quotes it in an error.
+func TestErrorsQuoteALockNameThatResemblesAURL(t *testing.T) {
+	const name = "job:report@2027-01-02T03:00:fence"
+	env := envWith("redis://" + testnet.UnusedAddr(t))
+
+	for _, line := range []string{"run --key NAME true", "lead --key=NAME true", "status NAME", "revoke --key NAME", "doctor --key NAME"} {
+		assert.Contains(t, execute(env, strings.Fields(strings.Replace(line, "NAME", name, 1))...).stderr, name, line)
+
+		url := "redis://user:" + secret + "@host/0:fence"
+		assert.NotContains(t, execute(env, strings.Fields(strings.Replace(line, "NAME", url, 1))...).stderr, secret, line)
+	}
+}
+
 // startTLSProxy forwards TLS connections to a master. Both sides must show a certificate.
 func startTLSProxy(t *testing.T, addr, cert, key string) string {
 	t.Helper()

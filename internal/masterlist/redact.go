@@ -14,10 +14,11 @@ var credentials = regexp.MustCompile(`(?is)^.*?://(.*(?:@|password=).*)` +
 	`|(?:^|[=,/]):(.*@.*)|:(.*@\S*:\d+\b.*)|[?&]\w*password(=.+)`)
 
 // RedactArguments removes the passwords in a command's arguments from text, such as an error that
-// quotes a misplaced URL.
-func RedactArguments(text string, args []string) string {
+// quotes a misplaced URL. It keeps the given lock names and plans, unless they contain "://".
+func RedactArguments(text string, args []string, names ...string) string {
 	for _, arg := range args {
-		if match := credentials.FindStringSubmatch(arg); match != nil {
+		isName := !strings.Contains(arg, "://") && slices.Contains(names, strings.TrimPrefix(arg, "--key="))
+		if match := credentials.FindStringSubmatch(arg); match != nil && !isName {
 			secret := strings.Join(match[1:], "")
 			quoted := strconv.Quote(secret)
 			text = strings.NewReplacer(quoted[1:len(quoted)-1], "...", secret, "...").Replace(text)
@@ -35,7 +36,7 @@ func RedactForCobra(args []string) []string {
 	args = slices.Clone(args)
 	builtIn := []string{"help", "__complete", "__completeNoDesc"}
 	for i := 1; i < len(args) && slices.Contains(builtIn, args[0]); i++ {
-		args[i] = RedactArguments(args[i], args[i:])
+		args[i] = RedactArguments(args[i], args[i:i+1])
 	}
 	return args
 }

@@ -1,6 +1,8 @@
 package masterlist
 
 import (
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -24,4 +26,13 @@ func TestRedactArgumentsKeepsLockNamesPlansAndImages(t *testing.T) {
 	} {
 		assert.Equal(t, "error in "+arg, RedactArguments("error in "+arg, []string{arg}))
 	}
+}
+
+// Each match allocates, so the allocations show how often an argument is examined.
+func TestRedactForCobraExaminesEachArgumentOnce(t *testing.T) {
+	const urls = 200
+	args := append([]string{"help"}, slices.Repeat([]string{"redis://:s3cr3t@host"}, urls)...)
+
+	assert.NotContains(t, strings.Join(RedactForCobra(args), " "), "s3cr3t")
+	assert.Less(t, testing.AllocsPerRun(1, func() { RedactForCobra(args) }), float64(urls*urls/2))
 }
