@@ -39,7 +39,7 @@ type bench struct {
 }
 
 func benchCommand(env []string) *cobra.Command {
-	b := bench{masters: masterFlags{env: env}}
+	b := bench{masters: masterFlags{env: env, acquires: true}}
 	cmd := &cobra.Command{
 		Use:   "bench [flags]",
 		Short: "Measure lock latency and throughput",

@@ -88,6 +88,10 @@ func TestStatusWithoutMastersIsAUsageError(t *testing.T) {
 	execute(os.Environ(), "status", "k").assertExit(t, exitUsage, "no masters: use --masters")
 }
 
+func TestStatusInsideAJobSaysWhyItHasNoMasters(t *testing.T) {
+	execute([]string{grantsVar + "=outer"}, "status", "k").assertExit(t, exitUsage, "the enclosing redlock removes "+mastersVar)
+}
+
 func TestHelpHasExamplesAndFitsATerminal(t *testing.T) {
 	const maxColumns = 130
 

@@ -190,6 +190,18 @@ func TestRunRefusesAServerGivenTwice(t *testing.T) {
 	assert.Empty(t, c.keys())
 }
 
+func TestCommandsRefuseARepeatedURLBeforeTheyConnect(t *testing.T) {
+	relay := testnet.RelayTo(startMasters(t, 1).masters[0].Addr())
+	url := "redis://" + testnet.Serve(t, func(conn net.Conn) {
+		t.Error("the command connected")
+		relay(conn)
+	})
+
+	for _, line := range []string{"run --key k true", "lead --key k true", "bench"} {
+		execute(envWith(url, url), strings.Fields(line)...).assertExit(t, exitUnfit, "master 2 is the same server as master 1")
+	}
+}
+
 func TestRunWarnsOfAMasterThatTurnsOutUnfit(t *testing.T) {
 	c := startMasters(t, 2)
 	mayAnswer, letAliasAnswer := context.WithCancel(t.Context())
