@@ -154,12 +154,13 @@ func runOdds(t *testing.T, args string) (string, error) {
 
 func TestMakeWarnsOnlyOfUnknownVariablesOnItsCommandLine(t *testing.T) {
 	testenv.Program(t, "make")
-	known := []string{"odds", "GO_ON=yes", "VERSION=v1", "CGO_ENABLED=0", "REDLOCK_X=1", "QUORUMLOCK_X=1", "DOCKER_X=1"}
+	known := []string{"odds", "GO_ON=yes", "VERSION=v1", "CGO_ENABLED=0", "REDLOCK_X=1", "QUORUMLOCK_X=1", "DOCKER_X=1", "TMPDIR=/tmp"}
 
 	assert.NotContains(t, dryRunMake(t, []string{"GOON=yes"}, known...), "unknown variable")
-	for _, typo := range []string{"GOON", "SCENARI", "scenario", "lease"} {
+	for _, typo := range []string{"GOON", "SCENARI", "scenario", "lease", "ttl", "peers", "pauses"} {
 		assert.Equal(t, 1, strings.Count(dryRunMake(t, nil, "odds", typo+"=1"), "unknown variable "+typo), typo)
 	}
+	assert.NotContains(t, dryRunMake(t, nil, "odds", "TTL=5s", "ttl=7h", "pauses=7h"), "7h", "a typo must not reach the command")
 }
 
 // dryRunMake returns the commands that make would run with this environment and these arguments.

@@ -73,22 +73,22 @@ flags = $(foreach name,$(1),--$(shell echo $(name) | tr A-Z_ a-z-) $(call quote,
 given = $(strip $(foreach name,$(1),$(if $(filter command,$(origin $(name))),$(name))))
 
 # make accepts any variable, so a typo would go unnoticed. It gets only a warning, because the
-# variable may be meant for a program's environment.
+# variable may be meant for a program's environment. The variables for users are in uppercase.
 comment_sign := \#
-makefile_words = $(shell sed 's/$(comment_sign).*//' $(MAKEFILE_LIST) | tr -cs 'A-Za-z0-9_-' ' ')
+makefile_words = $(shell sed 's/$(comment_sign).*//' $(MAKEFILE_LIST) | tr -cs 'A-Za-z0-9_-' '\n' | grep -v '[[:lower:]]')
 go_variables = $(shell go env | sed 's/=.*//')
-foreign_variables = $(filter-out REDLOCK_% QUORUMLOCK_% DOCKER_% PATH $(makefile_words),$(call given,$(.VARIABLES)))
+foreign_variables = $(filter-out REDLOCK_% QUORUMLOCK_% DOCKER_% PATH TMPDIR $(makefile_words),$(call given,$(.VARIABLES)))
 warn_of_typos = $(foreach variable,$(foreign_variables),$(if $(filter $(variable),$(go_variables)),,\
 	$(warning unknown variable $(variable): make help lists the variables)))
 
 out = $(call quote,$(patsubst ~/%,$(HOME)/%,$(OUT)))
-pauses = $(if $(PAUSES),$(call flags,PAUSES))
+pauses_flag = $(if $(PAUSES),$(call flags,PAUSES))
 properties_env = SEED=$(call quote,$(SEED)) NODES=$(call quote,$(NODES)) OUT=$(out)
 
-# numbers ignores the environment, which may use a name such as DATA for something else.
-numbers = $(if $(call given,TTL),$(ttl)) $(call flags,$(call given,$(NUMBERS)))
+# number_flags ignores the environment, which may use a name such as DATA for something else.
+number_flags = $(if $(call given,TTL),$(ttl_flag)) $(call flags,$(call given,$(NUMBERS)))
 # TTL is an alias for LEASE, because the library and the redlock command use that term.
-ttl = $(if $(call given,LEASE),$(warning LEASE overrides TTL),--lease $(call quote,$(TTL)))
+ttl_flag = $(if $(call given,LEASE),$(warning LEASE overrides TTL),--lease $(call quote,$(TTL)))
 
 # Build tags decide which tests are left out. The slowest packages come first so they start early.
 ROOT = cmd/... redlock/... ...
