@@ -25,11 +25,11 @@ const DefaultPauses = 1500 * time.Millisecond
 func (sel selection) measureClaims(ctx context.Context, w io.Writer, pool *masters.Pool, results *report.Results) error {
 	complete := sel.partial() == "" && len(sel.external) == 0
 	if complete {
-		results.Disk = measureDisk(ctx, w, pool)
+		results.Disk = sel.measureDisk(ctx, w, pool)
 	}
 	if complete || sel.Pauses > 0 {
 		perState := cmp.Or(sel.Pauses, DefaultPauses)
-		defer startProgress(w, func(took time.Duration) string {
+		defer sel.startProgress(w, func(took time.Duration) string {
 			return fmt.Sprintf("measuring this machine's pauses for another %v", max(2*perState-took, 0).Round(time.Second))
 		})()
 		results.Pauses = live.MeasurePauses(ctx, perState)
@@ -39,11 +39,11 @@ func (sel selection) measureClaims(ctx context.Context, w io.Writer, pool *maste
 
 // measureDisk measures the cost of persisting locks to disk. It returns nil if the harness cannot
 // make the masters write to disk or if a measurement fails.
-func measureDisk(ctx context.Context, w io.Writer, pool *masters.Pool) (all []report.DiskCost) {
+func (sel selection) measureDisk(ctx context.Context, w io.Writer, pool *masters.Pool) (all []report.DiskCost) {
 	if pool.IsExisting() || pool.String() == embedded.Kind.String() {
 		return nil
 	}
-	defer startProgress(w, func(time.Duration) string { return "measuring the cost of persistence" })()
+	defer sel.startProgress(w, func(time.Duration) string { return "measuring the cost of persistence" })()
 	for _, scheme := range schemes.All() {
 		if slices.Contains(report.Compared(), scheme.Name) {
 			costs, err := live.MeasureDisk(ctx, live.Run{Pool: pool, Scheme: scheme})

@@ -30,7 +30,7 @@ func (sel selection) addFigures(ctx context.Context, w io.Writer, pool *masters.
 	if err != nil {
 		return err
 	}
-	results.Measures, err = measure(ctx, w, runs, sel.parallelRuns(pool), down, sel.fallbacks.measureFailover)
+	results.Measures, err = sel.measure(ctx, w, runs, sel.parallelRuns(pool), down, sel.fallbacks.measureFailover)
 	return err
 }
 

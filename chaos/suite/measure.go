@@ -24,11 +24,11 @@ import (
 // measure takes the measurements for each run's scheme. Latency and throughput are measured first,
 // one scheme at a time. The down function is [live.MeasureDown] or supplies its precomputed
 // results, and failover is [live.MeasureFailover] or a wrapper that skips some locks.
-func measure(ctx context.Context, w io.Writer, runs []live.Run, jobs int, down, failover live.Measurement) ([]report.Measures, error) {
+func (sel selection) measure(ctx context.Context, w io.Writer, runs []live.Run, jobs int, down, failover live.Measurement) ([]report.Measures, error) {
 	var done atomic.Int64
 	// Each run has two steps: latency and throughput, then masters down and failover.
 	steps := int64(2 * len(runs))
-	defer startProgress(w, func(time.Duration) string { // the measurements are too uneven for an estimate
+	defer sel.startProgress(w, func(time.Duration) string { // the measurements are too uneven for an estimate
 		return fmt.Sprintf("measuring speed and failovers, %d of %d done", done.Load(), steps)
 	})()
 	all := make([]report.Measures, len(runs))

@@ -40,7 +40,7 @@ func TestMeasureReturnsAllMeasurements(t *testing.T) {
 			outages, waitForOutages := startMeasureDown(ctx, runs)
 			waitForOutages()
 
-			all, err := measure(ctx, io.Discard, runs, oneAtATime, outages, live.MeasureFailover)
+			all, err := selection{}.measure(ctx, io.Discard, runs, oneAtATime, outages, live.MeasureFailover)
 
 			require.NoError(t, err)
 			m := all[0]
@@ -68,7 +68,7 @@ func TestMeasureContinuesIfALockProgramFails(t *testing.T) {
 	broken := live.Run{Pool: pool, Scheme: chaos.Scheme{Name: "mine", Program: "false", Masters: 1}}
 	var out strings.Builder
 
-	all, err := measure(t.Context(), &out, []live.Run{broken}, oneAtATime, live.MeasureDown, live.MeasureFailover)
+	all, err := selection{}.measure(t.Context(), &out, []live.Run{broken}, oneAtATime, live.MeasureDown, live.MeasureFailover)
 
 	require.NoError(t, err, out.String())
 	assert.Len(t, all, 1)
@@ -79,7 +79,7 @@ func TestMeasureFailsIfABuiltInLockFails(t *testing.T) {
 	pool := newPool(t, embedded.Kind)
 	broken := live.Run{Pool: pool, Scheme: chaos.Scheme{Name: "no-such-lock", Masters: 1}}
 
-	_, err := measure(t.Context(), io.Discard, []live.Run{broken}, oneAtATime, live.MeasureDown, live.MeasureFailover)
+	_, err := selection{}.measure(t.Context(), io.Discard, []live.Run{broken}, oneAtATime, live.MeasureDown, live.MeasureFailover)
 
 	assert.Error(t, err)
 }

@@ -30,7 +30,8 @@ type Search struct {
 	Seed                           uint64
 	Time                           time.Duration // 0 for no limit
 
-	brief bool // see sim.Budget
+	brief bool   // see sim.Budget
+	step  string // see selection.stepPrefix; "" unless the search is a step of a suite
 }
 
 // Cells returns the selected cells. Unless s.Guard names it, a guard that checks tokens is not
@@ -77,10 +78,10 @@ func (s Search) Run(ctx context.Context, w io.Writer, cells []sim.Cell, record *
 	// cost of a few tens of megabytes.
 	defer debug.SetGCPercent(debug.SetGCPercent(1000))
 	var state sim.Progress
-	defer startProgress(w, func(took time.Duration) string {
+	defer progress.Start(w, func(took time.Duration) string {
 		left := progress.Left(took, state.Done.Load(), state.Work.Load())
-		if _, isStep := w.(*stepWriter); isStep {
-			return fmt.Sprintf("searched %d simulated runs, about %s left in this step", state.Schedules.Load(), left)
+		if s.step != "" {
+			return fmt.Sprintf("%ssearched %d simulated runs, about %s left in this step", s.step, state.Schedules.Load(), left)
 		}
 		fault := "all faults"
 		if now := state.Fault.Load(); now != nil {

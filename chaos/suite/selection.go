@@ -23,6 +23,7 @@ type selection struct {
 	given    int // number of user-supplied masters; 0 if the harness starts its own
 
 	fallbacks fallbacks
+	step      int // current step of [Suite.Play], counted from 1
 
 	completed map[runKey]runResult // runs already completed by runAll
 }

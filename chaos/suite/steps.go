@@ -10,13 +10,6 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/suite/progress"
 )
 
-// A stepWriter is the output of [Suite.Play]. It knows which step is running, so that a progress line
-// can say so. Otherwise a step's estimate would seem to be for the whole run.
-type stepWriter struct {
-	io.Writer
-	step, steps int
-}
-
 // steps returns the number of steps in a run.
 func (sel selection) steps() int {
 	n := 1 // the scenarios
@@ -29,20 +22,25 @@ func (sel selection) steps() int {
 }
 
 // beginStep announces the next step, unless the run has no other.
-func beginStep(w io.Writer, title string) {
-	if s, ok := w.(*stepWriter); ok && s.step < s.steps {
-		s.step++
-		if s.steps > 1 {
-			fmt.Fprintf(w, "step %d of %d: %s\n", s.step, s.steps, title)
+func (sel *selection) beginStep(w io.Writer, title string) {
+	if sel.step < sel.steps() {
+		sel.step++
+		if sel.steps() > 1 {
+			fmt.Fprintln(w, sel.stepPrefix()+title)
 		}
 	}
 }
 
-// startProgress is like [progress.Start], but begins each line with the step, if w has one.
-func startProgress(w io.Writer, line func(took time.Duration) string) (stop func()) {
-	prefix := ""
-	if s, ok := w.(*stepWriter); ok {
-		w, prefix = s.Writer, fmt.Sprintf("step %d of %d: ", s.step, s.steps)
+// stepPrefix names the current step, so that its estimate does not seem to be for the whole run. It
+// returns "" before the first step.
+func (sel selection) stepPrefix() string {
+	if sel.step == 0 {
+		return ""
 	}
-	return progress.Start(w, func(took time.Duration) string { return prefix + line(took) })
+	return fmt.Sprintf("step %d of %d: ", sel.step, sel.steps())
+}
+
+// startProgress is like [progress.Start], but begins each line with the current step.
+func (sel selection) startProgress(w io.Writer, line func(took time.Duration) string) (stop func()) {
+	return progress.Start(w, func(took time.Duration) string { return sel.stepPrefix() + line(took) })
 }

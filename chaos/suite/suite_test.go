@@ -68,8 +68,9 @@ func TestProgressNamesTheStepAndCountsOnlyStepsThatRun(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var out strings.Builder
 			sel := selection{Options: Options{Scenario: scenario, Schedules: 1, ShowTable: func(Record) error { return nil }}}
+			sel.step = 1
 
-			stop := startProgress(&stepWriter{&out, 1, sel.steps()}, func(time.Duration) string { return "busy" })
+			stop := sel.startProgress(&out, func(time.Duration) string { return "busy" })
 			time.Sleep(15 * time.Second)
 			stop()
 
