@@ -37,9 +37,11 @@ test-playground:
 	@internal/scripts/test 'chaos/report' -tags playground -run ^TestPage
 
 ## run the searches at full size: a million schedules, every scenario on every kind of master
+# One test runs alone, because its masters must restart faster than they can beside the searches.
 test-full: PACKAGES = $(ROOT) $(ADAPTERS)
 test-full:
-	@$(TEST) -tags full -run ^TestFull -timeout 2h
+	@$(TEST) -tags full -run ^TestFull -skip ^TestFullCellsAgreeWithRealServers -timeout 2h
+	@$(TEST) -tags full -run ^TestFullCellsAgreeWithRealServers
 
 ## run the tests under the race detector
 test-race: PACKAGES = $(ROOT) $(ADAPTERS)
