@@ -26,8 +26,8 @@ jobs:
       - uses: actions/setup-go@v6
         # Build the binaries with the latest standard library fixes.
         with: {go-version: stable, check-latest: true}
-      - uses: docker/setup-buildx-action@v3
-      - uses: docker/login-action@v3
+      - uses: docker/setup-buildx-action@v4
+      - uses: docker/login-action@v4
         with:
           registry: ghcr.io
           username: ${{ github.actor }}

@@ -24,7 +24,7 @@ runs:
         go-version-file: ${{ !inputs.go-version && 'go.mod' || '' }}
         check-latest: ${{ inputs.go-version != '' }}
         cache: false # it would keep one cache for all jobs
-    - uses: actions/cache@v4
+    - uses: actions/cache@v5
       with:
         path: /opt/go-cache
         key: ${{ inputs.cache }}-${{ steps.go.outputs.go-version }}-${{ hashFiles('**/go.sum') }}
