@@ -65,11 +65,12 @@ func run(args []string) int {
 	case errors.As(err, &s):
 		return int(s)
 	}
-	var plans []string
-	if operand := cmd.Flags().Arg(0); strings.HasSuffix(cmd.Use, "[PLAN]") && strings.Contains(operand, " ") {
-		plans = append(plans, operand) // a single word is not a plan, and may be a URL without a scheme
+	var plan string // kept in the error, unless it starts like a URL without a scheme
+	first, _, _ := strings.Cut(strings.TrimSpace(cmd.Flags().Arg(0)), " ")
+	if strings.HasSuffix(cmd.Use, "[PLAN]") && !strings.ContainsAny(first, ":=") {
+		plan = cmd.Flags().Arg(0)
 	}
-	fmt.Fprintln(os.Stderr, "chaos:", report.Printable(redact(err.Error(), args, plans...)))
+	fmt.Fprintln(os.Stderr, "chaos:", report.Printable(redact(err.Error(), args, plan)))
 	return failed
 }
 

@@ -47,7 +47,11 @@ func TestErrorsKeepAMistypedPlanAndTheExampleURL(t *testing.T) {
 	program, err := os.Executable()
 	require.NoError(t, err)
 
-	for want, args := range map[string][]string{plan: {"replay", plan}, "such as postgres://host/name": {"run", "--resource=x"}} {
+	for want, args := range map[string][]string{
+		plan:                           {"replay", plan},
+		`"user:..."`:                   {"replay", "user:s3cr3t@a:6379 user:s3cr3t@b:6379"},
+		"such as postgres://host/name": {"run", "--resource=x"},
+	} {
 		cmd := exec.CommandContext(testenv.Bounded(t), program, args...)
 		cmd.Dir, cmd.Env = t.TempDir(), append(os.Environ(), programVar+"=1")
 

@@ -232,11 +232,11 @@ func TestErrorsQuoteALockNameThatResemblesAURL(t *testing.T) {
 	const name = "job:report@2027-01-02T03:00:fence"
 	env := envWith("redis://" + testnet.UnusedAddr(t))
 
-	for _, line := range []string{"run --key NAME true", "lead --key=NAME true", "status NAME", "revoke --key NAME", "doctor --key NAME"} {
-		assert.Contains(t, execute(env, strings.Fields(strings.Replace(line, "NAME", name, 1))...).stderr, name, line)
+	for _, line := range []string{"run --key NAME -- echo id=NAME", "lead --key=NAME true", "status NAME", "revoke --key NAME", "doctor --key NAME"} {
+		assert.Contains(t, execute(env, strings.Fields(strings.ReplaceAll(line, "NAME", name))...).stderr, name, line)
 
 		url := "redis://user:" + secret + "@host/0:fence"
-		assert.NotContains(t, execute(env, strings.Fields(strings.Replace(line, "NAME", url, 1))...).stderr, secret, line)
+		assert.NotContains(t, execute(env, strings.Fields(strings.ReplaceAll(line, "NAME", url))...).stderr, secret, line)
 	}
 }
 

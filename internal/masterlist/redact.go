@@ -17,9 +17,12 @@ var credentials = regexp.MustCompile(`(?is)^.*?://(.*(?:@|password=).*)` +
 // quotes a misplaced URL. It keeps the given lock names and plans, unless they contain "://".
 func RedactArguments(text string, args []string, names ...string) string {
 	for _, arg := range args {
-		isName := !strings.Contains(arg, "://") && slices.Contains(names, strings.TrimPrefix(arg, "--key="))
-		if match := credentials.FindStringSubmatch(arg); match != nil && !isName {
+		if match := credentials.FindStringSubmatch(arg); match != nil {
 			secret := strings.Join(match[1:], "")
+			isInName := func(name string) bool { return strings.Contains(name, secret) && !strings.Contains(name, "://") }
+			if slices.ContainsFunc(names, isInName) {
+				continue
+			}
 			quoted := strconv.Quote(secret)
 			text = strings.NewReplacer(quoted[1:len(quoted)-1], "...", secret, "...").Replace(text)
 			if flag, _, _ := strings.Cut(arg, "="); arg[0] == '-' && strings.Contains(flag, ":") {
