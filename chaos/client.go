@@ -102,7 +102,7 @@ func (c *Client) AcquireOrGiveUp() (granted bool) {
 			}
 		}
 		if c.script.rule && !grant.Granted && !grant.isError() {
-			return fmt.Errorf("%w: the lock seems to have a rejoin delay of over %d leases", errors.ErrUnsupported, MaxWait)
+			return fmt.Errorf("the lock kept refusing: it has a long rejoin delay, or must reload its scripts after NOSCRIPT%.0w", errors.ErrUnsupported)
 		}
 		if granted = grant.Granted; !granted {
 			c.record(Event{Kind: GaveUp})
