@@ -169,7 +169,7 @@ func TestCountCombinationsGivesTheReasonForEachImpossibleOne(t *testing.T) {
 
 	results.Meta.Nodes = "embedded"
 	assert.Equal(t, `the harness has tested 2 combinations of lock, fault and guard.
+Not possible: 2 more, because the faults need real Redis.
 Not possible: 1 more, because the lock has no lease.
-Not possible: 2 more, because they need real Redis.
 `, countCombinations(results))
 }

@@ -24,9 +24,9 @@ type Lack struct {
 
 func (l *Lack) Error() string { return l.Cause + ". " + l.Advice }
 
-// lackOf builds a Lack from err, with advice that starts with goal. A [prereq.Error] supplies its own cause and possibly a fix. Without
-// a fix, the advice is to install a server or, if one is already installed, to rerun with the given
-// settings to see the full error.
+// lackOf builds a Lack from err, with advice that starts with goal. A [prereq.Error] supplies its
+// own cause and possibly a fix. Without a fix, the advice is to install a server or, if one is already
+// installed, to rerun with the given settings to see the full error.
 func lackOf(goal, cause string, err error, settings ...string) *Lack {
 	const maxRunes = 110
 	known, ok := errors.AsType[*prereq.Error](err)

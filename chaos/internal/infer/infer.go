@@ -18,9 +18,9 @@ func IsJump(e chaos.Event) bool {
 	return e.Kind == chaos.Began && e.Amount != 0 && (e.FaultName == "clock" || e.FaultName == "client-clock")
 }
 
-// Duration returns how long a plan's fault lasts. It returns 0 if the fault has no amount, or if the
+// duration returns how long a plan's fault lasts. It returns 0 if the fault has no amount, or if the
 // amount means something else, such as the span of lost writes.
-func Duration(fault chaos.Event) time.Duration {
+func duration(fault chaos.Event) time.Duration {
 	timed := fault.Fault == chaos.FaultPause || fault.Fault == chaos.FaultPartition ||
 		slices.Contains([]string{"kill", "reboot", "drop", "stall"}, fault.FaultName)
 	if !timed {
@@ -36,7 +36,7 @@ func FaultEnd(fault chaos.Event, later chaos.History) int {
 	if isPromotion(fault) {
 		return -1 // it takes no time, so a later restart ends another kill
 	}
-	if Duration(fault) > 0 {
+	if duration(fault) > 0 {
 		return plannedEnd(fault, later)
 	}
 	unreachable := strings.Split(fault.Peers, ", ") // a partition may heal one master at a time
@@ -57,9 +57,9 @@ func FaultEnd(fault chaos.Event, later chaos.History) int {
 	})
 }
 
-// plannedEnd is [FaultEnd] for a fault with a [Duration]. Only some plans record such a fault's end.
+// plannedEnd is [FaultEnd] for a fault with a [duration]. Only some plans record such a fault's end.
 func plannedEnd(fault chaos.Event, later chaos.History) int {
-	end := fault.At + Duration(fault)
+	end := fault.At + duration(fault)
 	recorded := slices.IndexFunc(later, func(e chaos.Event) bool {
 		return e.At < end && replaces(e, fault) || e.At == end && clears(e, fault)
 	})
