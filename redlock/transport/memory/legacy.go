@@ -55,7 +55,9 @@ func (r *request) runStrict() reply {
 	}
 	r.floor = floor
 	answer := execute(r.Op, r)
-	answer.Marker = unique.Make(id)
+	if answer.Err == nil { // as in a real master's parsed reply
+		answer.Marker = unique.Make(id)
+	}
 	return answer
 }
 
