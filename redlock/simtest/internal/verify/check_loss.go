@@ -3,7 +3,6 @@ package verify
 import (
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/quorumlock/quorumlock/redlock"
@@ -21,7 +20,7 @@ func (r *recorder) checkLoss(g *grant) {
 	inTime := r.Now() <= g.until+rounding
 	r.check(lossIsSignaled, explained && inTime, g.Name(),
 		"the lease of %v has ended at %v; now: %v", g, g.until, g.loss)
-	if lostToRevocation(g) {
+	if errors.Is(g.loss, redlock.ErrRevoked) {
 		r.check(revocationIsExact, r.chosenForRevocation(g), g.Name(), "Status has not shown %v", g)
 	}
 	r.checkSurvival(g)
@@ -53,11 +52,6 @@ func (r *recorder) endOfEntry(g *grant, at time.Duration) time.Duration {
 		}
 	}
 	return end
-}
-
-// lostToRevocation reports whether a lost grant gives a revocation as the cause.
-func lostToRevocation(g *grant) bool {
-	return strings.Contains(g.loss.Error(), "revoked by an operator")
 }
 
 // checkLossIsFinal checks, when a caller finishes its work, that a lost lock has not become valid
