@@ -61,6 +61,19 @@ func TestPublishedRedlockEndsAnExtendedLeaseInTime(t *testing.T) {
 	assert.ErrorIs(t, hold.Extend(t.Context()), redlock.ErrExpired, "the keys still exist, but the lease has expired")
 }
 
+func TestPublishedRedlockCountsAnExtendedLeaseFromTheRequest(t *testing.T) {
+	s := newSetup(t, redlockPublished)
+	hold := s.mustAcquire(s.newClient())
+	s.masters.after = onFirst(0, "extend", func() error {
+		s.clock.Advance(time.Second)
+		return nil
+	})
+
+	require.NoError(t, hold.Extend(t.Context()))
+
+	assert.Equal(t, publishedValidity-time.Second, hold.Remaining())
+}
+
 func TestPublishedRedlockReleasesOnAllMastersAfterAFailure(t *testing.T) {
 	s := newSetup(t, redlockPublished)
 	s.occupy(0, 1)

@@ -28,6 +28,13 @@ func TestRedactArgumentsKeepsLockNamesPlansAndImages(t *testing.T) {
 	}
 }
 
+// A URL that is typed in place of a lock name, as in "redlock revoke URL", is among the names to keep.
+func TestRedactArgumentsHidesThePasswordOfAURLThatIsGivenAsALockName(t *testing.T) {
+	for _, url := range []string{"redis://host?password=s3cr3t", "redis://user:s3cr3t@host", "unix:///run/redis?password=s3cr3t"} {
+		assert.NotContains(t, RedactArguments("cannot revoke "+url, []string{"revoke", url}, url), "s3cr3t")
+	}
+}
+
 // Each match allocates, so the allocations show how often an argument is examined.
 func TestRedactForCobraExaminesEachArgumentOnce(t *testing.T) {
 	const urls = 200
