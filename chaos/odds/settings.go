@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// serverSettings describes the settings that keep the servers from losing a lock.
+// serverSettings describes the settings that make the servers less likely to lose a lock.
 func (n Numbers) serverSettings(r Row) string {
 	const (
-		persistence = "appendonly yes (with CONFIG SET first, to keep their data), appendfsync always and maxmemory-policy noeviction, " +
-			"so that no lock is lost. Do not use them as caches."
+		persistence = "appendonly yes (with CONFIG SET first, to keep their data), appendfsync always and maxmemory-policy noeviction. " +
+			"Do not use them as caches."
 		clocks = "Keep the clocks in sync, and let NTP step them only at boot (chrony: makestep 1 3, maxslewrate 1000)."
 	)
 	return sentences(persistence, n.partitionSettings(r), clocks)
