@@ -43,8 +43,9 @@ the lock repeatedly, and their progress is checked. Then lease= sets the lease, 
 leads calls Lead instead of Do. The faults can then be stall, pause, crash, vanish, reboot and hang, as well as far (sets
 a client's latency), absent (delays its request) and stay (delays its release).
 
-The setting sentinel gives master A replicas and Sentinels, with down-after=, lag= (of replication), wait= (WAIT's
-timeout) and max-lag= (min-replicas-max-lag). 1@5s:kill,A,1m kills A, and restarts it empty a minute later.
+The setting sentinel gives master A replicas and Sentinels, with down-after= (how long A must be unreachable before
+a failover starts; 30s by default), lag= (of replication), wait= (WAIT's timeout) and max-lag= (min-replicas-max-lag).
+1@5s:kill,A,1m kills A, and restarts it empty a minute later.
 2@5s:isolate,A,1m partitions A and clients 1 and 2 from everything but the resource for a minute.`,
 		Example: `  chaos replay 'redlock client-pause no-guard counter 2x1 15 2@7:pause,861ms'
   chaos replay --from out/results.json --scheme redlock --fault client-pause --guard no-guard
@@ -76,7 +77,7 @@ timeout) and max-lag= (min-replicas-max-lag). 1@5s:kill,A,1m kills A, and restar
 	f.StringVar(&r.from, "from", "", "the results file of a run or search")
 	f.StringVar(&r.scheme, "scheme", "", "the lock")
 	f.StringVar(&r.fault, "fault", "", "the kind of fault")
-	f.StringVar(&r.guard, "guard", "", "the guard: no-guard, writes, reads+writes, cas")
+	f.StringVar(&r.guard, "guard", "", "the guard: no-guard, writes, reads+writes, cas, mark")
 	f.Uint64Var(&r.seed, "seed", 0, "the seed of the schedule")
 	return cmd
 }
