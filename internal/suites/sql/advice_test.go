@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/go-sql-driver/mysql"
+	"github.com/lib/pq"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -292,6 +293,43 @@ func TestRetryAfterADeadlockRepeatsOnlyWhatWasCommittedBefore(t *testing.T) {
 			assert.Equal(t, initialStock+test.wantAdded, stock)
 		})
 	}
+}
+
+func TestRetryAfterADeadlockOnPostgresCommitsOnce(t *testing.T) {
+	require.Contains(t, retryRow(t, "40P01"), "| Yes")
+	b := postgresTestbed(t).withNewTables(t)
+	ctx, s, _ := b.start(defaultSettings)
+	rival, err := b.open().Begin()
+	require.NoError(t, err)
+	// PostgreSQL rolls back the transaction that detects the deadlock, which must not be the rival.
+	_, err = rival.Exec(`SET LOCAL deadlock_timeout = '1h'; LOCK TABLE job`)
+	require.NoError(t, err)
+	rivalResult := make(chan error, 1)
+
+	err = withItem(ctx, s.locks, s.db, "mug", func(ctx context.Context, tx *sql.Tx) error {
+		require.NoError(t, s.add(ctx, tx))
+		go func() {
+			defer rival.Rollback()
+			_, err := rival.Exec(`LOCK TABLE lock_tokens`) // waits for the guard
+			rivalResult <- err
+		}()
+		for rivalWaits := false; !rivalWaits; {
+			const query = `SELECT count(*) > 0 FROM pg_locks WHERE relation = 'lock_tokens'::regclass AND NOT granted`
+			require.NoError(t, tx.QueryRowContext(ctx, query).Scan(&rivalWaits))
+		}
+		_, err := tx.ExecContext(ctx, `DELETE FROM job`)
+		return err
+	})
+	var deadlock *pq.Error
+	require.ErrorAs(t, err, &deadlock)
+	require.EqualValues(t, "40P01", deadlock.Code)
+	require.NoError(t, <-rivalResult)
+
+	require.NoError(t, s.addInWithItem(ctx))
+
+	stock, err := s.read(ctx, s.db)
+	require.NoError(t, err)
+	assert.Equal(t, initialStock+1, stock)
 }
 
 func TestRetryAfterASerializationFailureCommitsOnce(t *testing.T) {
