@@ -64,10 +64,15 @@ func (c *Client) TryAcquire() { c.TryAcquireFor(0) }
 //
 // A lock program may report an error as a refusal, or a refusal as an error, so its keys decide. If
 // they show a free lock, the program tries for at least a quarter of a lease. Otherwise any failure
-// counts as a refusal, once the program has had a chance to reconnect.
+// counts as a refusal, once the program has had a chance to reconnect. A system other than Redis has
+// no keys to inspect, so its lock retries until it is granted or reported as held.
 func (c *Client) TryAcquireFor(timeout time.Duration) {
 	s := c.script
 	if !s.Running() {
+		return
+	}
+	if s.onOtherSystem() && !c.faultsExplainError() {
+		c.acquireUntilAnswered(timeout)
 		return
 	}
 	if c.faultsExplainError() || s.program && !c.reachesFreeQuorum() {

@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -148,5 +149,62 @@ func TestTryAcquireAcceptsAProgramsErrorIfAKeyMayHideItsLease(t *testing.T) {
 		script.Client(1).TryAcquire()
 
 		assert.Equal(t, tt.wantAccepted, script.Err() == nil, name)
+	}
+}
+
+// electingCluster is a backend for a system other than Redis. It grants the first attempt. Each of the
+// next ones times out after a whole lease, until a new leader answers.
+type electingCluster struct {
+	checkBackend
+	now                time.Duration
+	attempts, timeouts int
+	grantsAgain        bool
+}
+
+func (b *electingCluster) UsesRedis() bool                   { return false }
+func (b *electingCluster) Now() time.Duration                { return b.now }
+func (b *electingCluster) Client(int) (BackendClient, error) { return b, nil }
+func (b *electingCluster) Wait(time.Duration) error          { return nil }
+
+func (b *electingCluster) Master(string) (BackendMaster, error) { return nil, errors.ErrUnsupported }
+
+func (b *electingCluster) Acquire(time.Duration, Point) (*Grant, error) {
+	b.attempts++
+	isFirst := b.attempts == 1
+	if !isFirst && b.timeouts > 0 {
+		b.timeouts--
+		b.now += time.Second
+		return &Grant{Quorum: true, At: b.now}, nil
+	}
+	return &Grant{Granted: isFirst || b.grantsAgain, At: b.now, Until: b.now + time.Second}, nil
+}
+
+func TestTryAcquireOnAnotherSystemAsksUntilALeaderAnswers(t *testing.T) {
+	renewing := checkBackend{remaining: time.Second}
+	tests := map[string]struct {
+		cluster                 electingCluster
+		wantErr, wantTwoHolders bool
+	}{
+		"the leader knows the holder": {cluster: electingCluster{checkBackend: renewing, timeouts: 2}},
+		"the leader lost the holder": {
+			cluster:        electingCluster{checkBackend: renewing, timeouts: 2, grantsAgain: true},
+			wantTwoHolders: true,
+		},
+		"the holder's session expired": {cluster: electingCluster{timeouts: 2, grantsAgain: true}},
+		"no leader answers":            {cluster: electingCluster{timeouts: 100}, wantErr: true},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			lock := Scheme{Program: "lock", Masters: 3}
+			script := NewScript(&tt.cluster, NewRecorder(tt.cluster.Now, nil), Scenario{TTL: time.Second}, lock, NoGuard)
+			one, two := script.Client(1), script.Client(2)
+			one.Acquire()
+
+			two.TryAcquire()
+
+			assert.Equal(t, tt.wantErr, script.Err() != nil, script.Err())
+			assert.Equal(t, tt.cluster.grantsAgain, two.Inside())
+			assert.Equal(t, tt.wantTwoHolders, one.InLease() && two.Inside())
+		})
 	}
 }
