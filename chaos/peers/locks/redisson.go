@@ -16,7 +16,8 @@ import (
 var redissonKind = Kind{
 	Name: "redisson",
 	About: "a Go model of Redisson's RLock: a hash on one master, with a watchdog that renews the lease " +
-		"(Redisson itself also waits for replicas, and its RFencedLock issues tokens)",
+		"(unlike the model, Redisson by default refuses a lock that no connected replica has received, which makes " +
+		"a loss in a failover rarer, but not impossible; its RFencedLock also issues tokens)",
 	Servers: "redis",
 	Count:   1,
 	MinTTL:  100,

@@ -24,7 +24,8 @@ import (
 var zooKeeper = Kind{
 	Name: "zookeeper",
 	Measured: "ZooKeeper ran with its sample configuration: fsync, and a tick of 2 s. Its JVMs had just started, and would get faster with use. Of " +
-		"its three round trips, two take the lock and one reads the token. In the scenarios, where speed does not matter, ZooKeeper ran without " +
+		"its three round trips, two take the lock. The third is our Go client's, not ZooKeeper's: it reads the token, which Java's " +
+		"client can get from its create call. In the scenarios, where speed does not matter, ZooKeeper ran without " +
 		"fsync and with a tick of 100 ms.",
 	Version: zooKeeperVersion,
 	Run:     runZooKeeper,
