@@ -62,6 +62,9 @@ type trial struct {
 	listed chaos.Outcome
 	side   side // side supported by the listed outcome; the opposite outcome supports the other
 
+	// optional is set if the claim can be decided without this trial's result.
+	optional bool
+
 	// Set by resolveTrial.
 	Result  string
 	Outcome chaos.Outcome // Inconclusive if the cell shows nothing about safety
@@ -139,6 +142,9 @@ func (r Results) judge(c *claim) {
 		r.resolveTrial(t)
 		switch t.Outcome {
 		case chaos.Inconclusive:
+			if t.optional {
+				continue
+			}
 			missing++
 			if t.testsPeer() {
 				c.Command = "make chaos PEERS=all"
