@@ -50,8 +50,9 @@ client 1 resumes as if it still held the lock
 client 1 is REFUSED by the store, because token 1 is stale
   => No update is lost: the store accepted 1 write, and the counter is 1.
 
-This story numbers the tokens from 1. Real tokens are usually large numbers,
-based on the clocks of the servers, which Redlock calls masters.
+The published Redlock algorithm has no token, so quorumlock adds one. This story
+numbers the tokens from 1, but quorumlock's are usually large numbers, based on
+the clocks of the servers, which Redlock calls masters.
 
 `
 
