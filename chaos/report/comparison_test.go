@@ -1,6 +1,7 @@
 package report
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -59,5 +60,17 @@ func TestComparisonConcludesOnlyWhatTheRunSupports(t *testing.T) {
 
 			assert.Equal(t, tt.want, got)
 		})
+	}
+}
+
+func TestCostTableSaysFirstThatOnlyRedisRanWithoutFsync(t *testing.T) {
+	for _, measured := range []string{"etcd ran with its defaults.", ""} { // old results ran etcd without fsync
+		r := comparisonRun()
+		r.Locks = []Lock{{Name: "etcd", System: "etcd", Measured: measured}}
+
+		for _, output := range []string{render(t, r.Markdown), savedHTML(t, r)} {
+			beforeFigures, _, _ := strings.Cut(output, "round trips to acquire")
+			assertContainsIff(t, measured != "", beforeFigures, "without fsync, whereas etcd ran with it", measured)
+		}
 	}
 }

@@ -106,7 +106,7 @@ func (r Results) findings() (f findings) {
 		if err != nil {
 			continue
 		}
-		about := asSentence(scenario.About)
+		about := sentences(asSentence(scenario.About), r.designNote(fault))
 		buggy, shared, systems, held := r.broken(g, scenario)
 		if len(buggy) > 0 {
 			text := about + " " + buggy.String() + r.fixAdvice(g, fault, buggy)
@@ -166,17 +166,39 @@ func (r Results) broken(g grid, s chaos.Scenario) (buggy, shared groups, systems
 			continue
 		}
 		systems = appendUnique(systems, r.system(scheme))
-		l, external := r.external(scheme)
+		_, external := r.external(scheme)
 		switch {
 		case c.Verdict == chaos.Holds:
 			held = true
-		case external && l.MustHold(s):
+		case r.showsBug(c, s):
 			buggy.add(c.Symptom(), scheme)
 		case external:
 			shared.add(c.Symptom(), scheme)
 		}
 	}
 	return buggy, shared, systems, held
+}
+
+// showsBug reports whether c, a run of s, broke an external lock where a correct lock holds.
+func (r Results) showsBug(c Cell, s chaos.Scenario) bool {
+	l, external := r.external(c.Scheme)
+	return external && c.Guard == chaos.NoGuard && c.broke() && l.MustHold(s) && !r.brokeByDesign(c)
+}
+
+const advisoryLock = "postgres-advisory"
+
+// brokeByDesign reports whether c shows a restart freeing PostgreSQL's advisory lock. Every other
+// lock is stored in its servers' data, and must survive that.
+func (r Results) brokeByDesign(c Cell) bool {
+	isAdvisory := c.Scheme == advisoryLock && r.system(c.Scheme) == systemNames["postgres"]
+	return isAdvisory && c.subject() == restartWithData && c.broke()
+}
+
+// designNote explains a break by design in the given scenario. It returns "" if there was none.
+func (r Results) designNote(scenario string) string {
+	return textIf(r.brokeByDesign(r.liveCell(scenario, advisoryLock, chaos.NoGuard)),
+		"A restart frees "+advisoryLock+", because that lock lasts only as long as its connection. "+
+			"That is a property of its design, not a bug.")
 }
 
 func (f *findings) add(text string, items []findingItem) {

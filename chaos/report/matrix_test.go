@@ -77,6 +77,7 @@ func TestMatrixComparesOnlyThePublishedLockWithThisProjectsClient(t *testing.T) 
 		want    string
 	}{
 		{publishedLock, chaos.Breaks, "in no row. The tokens of `redlock` add another way to protect the data: in 1 row"},
+		{publishedLock, chaos.Breaks, "that count includes `failover`. Redis's page on Redlock rules out"},
 		{publishedLock, chaos.Holds, "differs from `redlock` in `failover`.\n"},
 		{flawedLock, chaos.Breaks, "| fault | redlock-naive | redlock |"},
 	}

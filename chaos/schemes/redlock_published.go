@@ -25,7 +25,9 @@ import (
 //     a busy machine would miss that.
 //
 // The caller must stop working before the lease expires, wait for a random time before it retries,
-// and limit the number of extensions.
+// and limit the number of extensions. The operator must run the masters without replicas, and either
+// fsync every write or delay each restart until all leases have expired. The faults master-amnesia,
+// master-power-loss and failover therefore use setups that the page rules out.
 var redlockPublished = chaos.Scheme{
 	Name:    "redlock-published",
 	About:   "Redlock as published by Redis: SET NX PX on five masters at once, an elapsed-time check, and no token",
