@@ -74,6 +74,25 @@ func TestClusterHoldsWithoutItsLeader(t *testing.T) {
 
 	assertOutcome(t, result, chaos.Holds)
 	assert.True(t, result.Available, "history:\n%s", result.History)
+	assert.Contains(t, result.History.String(), locks.ErrHeld.Error(), "the new leader must have refused client 2")
+}
+
+func TestRestartWithDataBreaksOnlyTheAdvisoryLock(t *testing.T) {
+	scenario, err := scenarios.ByName("crash-aof")
+	require.NoError(t, err)
+	require.True(t, scenario.AnySystem)
+
+	for name, want := range map[string]chaos.Outcome{
+		"etcd": chaos.Holds, "zookeeper": chaos.Holds, "postgres-row": chaos.Holds, "postgres-advisory": chaos.Breaks,
+	} {
+		t.Run(name, func(t *testing.T) {
+			kind, err := locks.ByName(name)
+			require.NoError(t, err)
+			needServers(t, kind)
+
+			assertOutcome(t, runScenario(t, newRun(t, kind), scenario.Name, chaos.NoGuard), want)
+		})
+	}
 }
 
 // newRun returns a run with a lock and its servers, but no scenario yet.
