@@ -1,7 +1,6 @@
 package report
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
@@ -27,13 +26,13 @@ var safetyColumns = []safetyColumn{
 	{label: "a holder pauses", scenario: "gc-pause"},
 	{label: "a write arrives late", scenario: "delayed-write"},
 	{label: "every server's clock jumps", scenario: "server-clock-jump"},
-	{label: "the leader, or one master, dies", scenario: "leader-killed", remark: "(needs three or more servers)"},
-	{label: "a server restarts with its data", scenario: restartWithData},
+	{label: "the leader, or one master, dies", scenario: "leader-killed", remark: "(not possible for a lock on one server)"},
+	{label: "a server restarts with its data", scenario: restartWithData, remark: "(not a power loss; Redis has `appendfsync always`)"},
 	{label: "a server loses its data", scenario: "crash-no-persistence", remark: "(only on Redis)", bareMajority: true},
 	{
 		label:        "a wrong clock, then data loss",
 		scenario:     wrongClockThenLoss,
-		remark:       "(only for quorumlock, and other locks on several Redis masters)",
+		remark:       "(written for quorumlock's tokens, so not tried with other locks on one Redis, or on other systems)",
 		bareMajority: true,
 		onlyFenced:   true,
 	},
@@ -47,12 +46,15 @@ type safetyTable struct {
 }
 
 const (
-	aloneAbout = "BROKE means that two clients held the lock at once, with or without a lost update, because that difference comes from " +
-		"the harness's adapters. A cell says safe if this run found no failure, which is not a proof. " +
-		"A dash means not tried or not possible, never safe."
+	aloneAbout = "BROKE means that two clients held the lock at once. That counts even without a lost update, because whether the " +
+		"first holder still writes depends on how the harness calls each library. A cell says safe if this run found no failure, " +
+		"which is not a proof. A dash means not tried or not possible, never safe."
 	fencedAbout = "With fencing, each holder gets a larger token than the last, and a guard in the database refuses smaller ones. " +
 		"LOST means that one client overwrote the other's update anyway. The table omits locks without a token, " +
 		"and any lock or fault that had no fenced run."
+	tokensAbout = "**quorumlock's tokens are weaker than those of etcd and ZooKeeper, which do not depend on clocks.** After data loss, " +
+		"`redlock` and `redlock-one` rely on the servers' clocks, so a wrong clock " +
+		"[can repeat a token](../design/proofs/tokens.md#where-fencing-ends). A token from a plain INCR counter can repeat after data loss alone."
 	notNeeded = "not needed"
 )
 
@@ -61,7 +63,7 @@ func (r Results) addSafety(d *document) {
 	g, omitted := r.comparable()
 	alone, fenced := aloneTable(g), fencedTable(g)
 	d.section(true, "## Is the lock alone enough?", aloneAbout, r.safetyMarkdown(alone), r.designNote(restartWithData))
-	d.section(len(fenced.columns) > 0, "## With fencing, is an update lost?", fencedAbout, r.safetyMarkdown(fenced))
+	d.section(len(fenced.columns) > 0, "## With fencing, is an update lost?", fencedAbout, r.safetyMarkdown(fenced), tokensAbout)
 	d.section(true, "## What the tables do not show", bullets(r.safetyLimits(g)))
 	if surprises := r.surprisesOutside(alone, fenced); len(surprises) > 0 {
 		d.paragraphs("Outside the tables, these runs were unexpected or inconclusive:", bullets(surprises))
@@ -74,9 +76,8 @@ func (r Results) addSafety(d *document) {
 	if missing := g.missing(); len(missing) > 0 {
 		d.paragraphs("These runs have no result:", bullets(missing))
 	}
-	d.paragraphs(textIf(omitted && !r.partial(), "The locks on Redis ran more scenarios, which the run's report.html shows."))
-	// A partial run may consist only of scenarios or guards that the tables lack.
-	d.section(r.partial(), "## All scenarios of this run", markdown(r.grid(Live).tableInWords()))
+	d.paragraphs(textIf(omitted, sentences("The run's report.html shows its other scenarios.",
+		textIf(len(r.systems()) > 1 && !r.partial(), "The locks on Redis ran more scenarios than the others."))))
 }
 
 // comparable returns the grid of the scenarios in safetyColumns, and reports whether any other
@@ -187,7 +188,7 @@ func (r Results) surprisesOutside(alone, fenced safetyTable) (lines []string) {
 	for _, c := range r.In(Live).Cells {
 		isShown := alone.shows(c) || fenced.shows(c)
 		isInconclusive := !c.decided() && !c.impossible()
-		if !isShown && (r.isSurprise(c) || isInconclusive) {
+		if !isShown && (r.isSurprise(c) || isInconclusive || c.guardFailedUnexpectedly()) {
 			what := c.Symptom() + textIf(c.Why != "", " ("+c.Why+")")
 			lines = append(lines, fmt.Sprintf("%s in %s, %s: %s", c.Scheme, c.Fault, c.Guard.Label(), what))
 		}
@@ -195,13 +196,18 @@ func (r Results) surprisesOutside(alone, fenced safetyTable) (lines []string) {
 	return lines
 }
 
+// guardFailedUnexpectedly reports whether c, a run without an expected outcome, corrupted the data
+// despite a guard that protects this project's client in the same scenario.
+func (c Cell) guardFailedUnexpectedly() bool {
+	scenario, _ := scenarios.ByName(c.subject())
+	guardSuffices := c.Guard != chaos.NoGuard && scenario.Expect[fiveMasters][c.Guard] == chaos.Holds
+	return c.Expected == chaos.Unknown && c.corrupted() && guardSuffices
+}
+
 // safetyLimits returns what a reader must know before choosing a lock by the tables.
 func (r Results) safetyLimits(g grid) []string {
 	limits := []string{
-		"After data loss, quorumlock's tokens rely on the servers' clocks, so a wrong clock " +
-			"[can repeat a token](../design/proofs/tokens.md#where-fencing-ends). A token from INCR can repeat after data loss alone. " +
-			"The tokens of etcd and ZooKeeper do not depend on clocks. " +
-			"But the harness injects data loss only into Redis, so it does not show whether other systems survive that.",
+		"The harness injects data loss only into Redis, so it does not show whether other systems survive that.",
 		"A lock on one Redis can also break when a replica takes over (the scenario `failover`).",
 		"Fencing must check reads as well as writes. These clients read and write in separate steps. A repeated token loses no update " +
 			"if every writer does both in [one guarded transaction](../guide/go.md#guard-a-transaction) (`Transact`).",
@@ -214,17 +220,4 @@ func (r Results) safetyLimits(g grid) []string {
 			"and lost no update wherever it was tried under the tables' faults.")
 	}
 	return limits
-}
-
-// tableInWords returns a table with a row for each scenario and a column for each lock.
-func (g grid) tableInWords() [][]string {
-	table := [][]string{append([]string{"scenario"}, g.schemes...)}
-	for _, fault := range g.faults {
-		row := []string{fault}
-		for _, scheme := range g.schemes {
-			row = append(row, cmp.Or(inWords(g.needs(fault, scheme)), dash))
-		}
-		table = append(table, row)
-	}
-	return table
 }

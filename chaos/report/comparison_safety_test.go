@@ -81,7 +81,7 @@ func TestComparisonShowsEveryUnexpectedRunOnce(t *testing.T) {
 			c := twoHolders(scenario.Name, "redsync", guard)
 			c.Expected = chaos.Holds
 
-			page, _, _ := strings.Cut(render(t, comparisonOf(c).Markdown), "## All scenarios")
+			page := render(t, comparisonOf(c).Markdown)
 
 			inTable := strings.Count(page, notAsExpected)
 			below := strings.Count(page, "- redsync in "+scenario.Name+", "+guard.Label())
@@ -90,10 +90,14 @@ func TestComparisonShowsEveryUnexpectedRunOnce(t *testing.T) {
 	}
 }
 
-func TestComparisonOfAPartialRunShowsAnExpectedBreakOutsideTheTables(t *testing.T) {
-	r := comparisonOf(twoHolders("eviction", "redsync", chaos.NoGuard))
+// Checking only writes is not enough for any lock in this scenario.
+func TestComparisonNamesAnotherLocksLostUpdateDespiteASufficientGuard(t *testing.T) {
+	for guard, want := range map[chaos.Guard]bool{chaos.GuardWrites: false, chaos.GuardReadsWrites: true, chaos.GuardCAS: true} {
+		c := twoHolders(oldHolderFirst, "etcd", guard)
+		c.Corruptions = 1
 
-	assert.Contains(t, render(t, r.Markdown), "| eviction | broke")
+		assertContainsIff(t, want, render(t, comparisonOf(c).Markdown), "- etcd in "+oldHolderFirst, string(guard))
+	}
 }
 
 func TestComparisonCreditsOptimisticLockingOnlyIfAllItsRunsHeld(t *testing.T) {
