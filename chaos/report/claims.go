@@ -62,7 +62,7 @@ type trial struct {
 	listed chaos.Outcome
 	side   side // side supported by the listed outcome; the opposite outcome supports the other
 
-	// optional is set if the claim can be decided without this trial's result.
+	// optional is set if the claim cites this trial only when it has a result.
 	optional bool
 
 	// Set by resolveTrial.
@@ -134,17 +134,16 @@ func (r Results) judge(c *claim) {
 		}
 		return
 	}
+	for i := range c.Trials {
+		r.resolveTrial(&c.Trials[i])
+	}
+	c.Trials = slices.DeleteFunc(c.Trials, func(t trial) bool { return t.optional && t.Outcome == chaos.Inconclusive })
 	sides := map[side]int{}
 	missing, impossible, flipped := 0, 0, 0
 	controlled := true
-	for i := range c.Trials {
-		t := &c.Trials[i]
-		r.resolveTrial(t)
+	for _, t := range c.Trials {
 		switch t.Outcome {
 		case chaos.Inconclusive:
-			if t.optional {
-				continue
-			}
 			missing++
 			if t.testsPeer() {
 				c.Command = "make chaos PEERS=all"
