@@ -202,7 +202,7 @@ func TestTryAcquireOnAnotherSystemAsksUntilALeaderAnswers(t *testing.T) {
 
 			two.TryAcquire()
 
-			assert.Equal(t, tt.wantErr, script.Err() != nil, script.Err())
+			assert.Equal(t, tt.wantErr, script.Err() != nil, "error: %v", script.Err())
 			assert.Equal(t, tt.cluster.grantsAgain, two.Inside())
 			assert.Equal(t, tt.wantTwoHolders, one.InLease() && two.Inside())
 		})
