@@ -31,7 +31,7 @@ func (n Numbers) aboutCommand(r Row) Advice {
 		notes = append(notes, "For a managed Redis, use its primary endpoint.")
 	}
 	if ttl > n.Lease {
-		notes = append(notes, "It uses a longer TTL to give the masters time to reply.")
+		notes = append(notes, "It uses a longer TTL to give the masters time to reply, so a dead holder blocks others that long.")
 	}
 	if r.Sentinel && n.minHold(r) > 0 && n.cronWait(r) < n.failoverWait() {
 		notes = append(notes, "The job runs too often to wait out a failover, so lower Sentinel's down-after.")

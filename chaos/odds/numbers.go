@@ -174,7 +174,7 @@ func (n Numbers) check() error {
 	switch {
 	case n.Lease < minTripsPerLease*n.RoundTrip:
 		return refuse("round-trip", "%s is too long for a lease of %s: to acquire and extend in time, the lease must last %d round trips, "+
-			"so raise it to at least %s",
+			"so raise it to at least %s. A dead holder then blocks others that long",
 			Duration(n.RoundTrip), Duration(n.Lease), minTripsPerLease, Duration(roundUp(minTripsPerLease*n.RoundTrip)))
 	case n.queues() && n.load() > maxLoad:
 		return refuse("rate", "%s is more work than one lock can handle on any setup: a job takes %s and a handover takes two round trips of %s, "+

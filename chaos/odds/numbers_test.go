@@ -80,6 +80,7 @@ func TestParseAddressExplainsEachInvalidSetting(t *testing.T) {
 		{address: "rate=1e308/ms", wantErr: "more work than one lock can handle"},
 		{address: "rate=1000/s,work=100us", wantErr: "two round trips of 2 ms, so the limit is 232 per second"},
 		{address: "round-trip=2s,lease=1s", wantErr: "round-trip: 2 s is too long for a lease of 1 s"},
+		{address: "round-trip=3s,lease=1s", wantErr: "at least 30 s. A dead holder then blocks others that long"},
 
 		// The syntax of the address
 		{address: "leese=1s", wantErr: "unknown setting; choose from preset, data"},
