@@ -62,7 +62,8 @@ type trial struct {
 	listed chaos.Outcome
 	side   side // side supported by the listed outcome; the opposite outcome supports the other
 
-	// optional is set if the claim cites this trial only when it has a result.
+	// optional is set if the ruling does not need this trial's result. The claim omits such a trial
+	// if it did not run.
 	optional bool
 
 	// Set by resolveTrial.
@@ -137,11 +138,12 @@ func (r Results) judge(c *claim) {
 	for i := range c.Trials {
 		r.resolveTrial(&c.Trials[i])
 	}
-	c.Trials = slices.DeleteFunc(c.Trials, func(t trial) bool { return t.optional && t.Outcome == chaos.Inconclusive })
+	c.Trials = slices.DeleteFunc(c.Trials, func(t trial) bool { return t.optional && t.Link == "" })
+	counted := slices.DeleteFunc(slices.Clone(c.Trials), func(t trial) bool { return t.optional && t.Outcome == chaos.Inconclusive })
 	sides := map[side]int{}
 	missing, impossible, flipped := 0, 0, 0
 	controlled := true
-	for _, t := range c.Trials {
+	for _, t := range counted {
 		switch t.Outcome {
 		case chaos.Inconclusive:
 			missing++
@@ -165,12 +167,12 @@ func (r Results) judge(c *claim) {
 	switch {
 	case missing > 0 && impossible == missing: // repeating the run would not help
 		c.Ruling = untried
-		c.Finding = fmt.Sprintf("Runs that are not possible on these masters: %d of %d.", missing, len(c.Trials)) +
+		c.Finding = fmt.Sprintf("Runs that are not possible on these masters: %d of %d.", missing, len(counted)) +
 			textIf(r.usedMiniredis(), " They need real Redis.")
 	case missing > 0:
 		c.Ruling = untried
 		c.Command = cmp.Or(c.Command, "make chaos")
-		c.Finding = fmt.Sprintf("Runs that are missing or inconclusive: %d of %d.", missing, len(c.Trials))
+		c.Finding = fmt.Sprintf("Runs that are missing or inconclusive: %d of %d.", missing, len(counted))
 	case !controlled:
 		c.Ruling = unsettled
 		c.Finding = "A control run had an unexpected result, so the other runs are not conclusive."
