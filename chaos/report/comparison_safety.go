@@ -60,6 +60,7 @@ const (
 
 // addSafety appends both tables and their notes to d.
 func (r Results) addSafety(d *document) {
+	r = r.withoutChosenResource()
 	g, omitted := r.comparable()
 	alone, fenced := aloneTable(g), fencedTable(g)
 	d.section(true, "## Is the lock alone enough?", aloneAbout, r.safetyMarkdown(alone), r.designNote(restartWithData))
@@ -72,12 +73,25 @@ func (r Results) addSafety(d *document) {
 	for _, column := range safetyColumns {
 		names = append(names, sentences(column.label+":", codeSpan(column.scenario), column.remark))
 	}
-	d.paragraphs("To rerun a column, pass its scenario to `make chaos PEERS=all SCENARIO=...`:", bullets(names))
+	d.paragraphs("To rerun a column, add its scenario to the run's command, as in `make chaos PEERS=all SCENARIO=gc-pause`:", bullets(names))
 	if missing := g.missing(); len(missing) > 0 {
 		d.paragraphs("These runs have no result:", bullets(missing))
 	}
 	d.paragraphs(textIf(omitted, sentences("The run's report.html shows its other scenarios.",
 		textIf(len(r.systems()) > 1 && !r.partial(), "The locks on Redis ran more scenarios than the others."))))
+}
+
+// withoutChosenResource names the runs of r by their scenarios alone if they all used the resource
+// that RESOURCE selected. The tables would otherwise show them as not tried.
+func (r Results) withoutChosenResource() Results {
+	if len(r.grid(Live).inMemory) > 0 {
+		return r
+	}
+	r.Cells = slices.Clone(r.Cells)
+	for i, c := range r.Cells {
+		r.Cells[i].Fault, r.Cells[i].Resource = c.subject(), ""
+	}
+	return r
 }
 
 // comparable returns the grid of the scenarios in safetyColumns, and reports whether any other
@@ -188,7 +202,7 @@ func (r Results) surprisesOutside(alone, fenced safetyTable) (lines []string) {
 	for _, c := range r.In(Live).Cells {
 		isShown := alone.shows(c) || fenced.shows(c)
 		isInconclusive := !c.decided() && !c.impossible()
-		if !isShown && (r.isSurprise(c) || isInconclusive || c.guardFailedUnexpectedly()) {
+		if !isShown && (r.isSurprise(c) || isInconclusive || r.guardFellShort(c)) {
 			what := c.Symptom() + textIf(c.Why != "", " ("+c.Why+")")
 			lines = append(lines, fmt.Sprintf("%s in %s, %s: %s", c.Scheme, c.Fault, c.Guard.Label(), what))
 		}
@@ -196,12 +210,15 @@ func (r Results) surprisesOutside(alone, fenced safetyTable) (lines []string) {
 	return lines
 }
 
-// guardFailedUnexpectedly reports whether c, a run without an expected outcome, corrupted the data
-// despite a guard that protects this project's client in the same scenario.
-func (c Cell) guardFailedUnexpectedly() bool {
+// guardFellShort reports whether c broke an external lock despite a guard that suffices for a
+// built-in lock of the same kind. A scenario beyond the algorithm counts only if it corrupted data,
+// because no guard prevents an orphaned key.
+func (r Results) guardFellShort(c Cell) bool {
+	l, _ := r.external(c.Scheme)
 	scenario, _ := scenarios.ByName(c.subject())
-	guardSuffices := c.Guard != chaos.NoGuard && scenario.Expect[fiveMasters][c.Guard] == chaos.Holds
-	return c.Expected == chaos.Unknown && c.corrupted() && guardSuffices
+	shouldSuffice := slices.ContainsFunc(l.Like, func(like string) bool { return scenario.Expect[like][c.Guard] == chaos.Holds })
+	failed := c.corrupted() || c.broke() && !scenario.BeyondAlgorithm
+	return c.Guard != chaos.NoGuard && shouldSuffice && failed
 }
 
 // safetyLimits returns what a reader must know before choosing a lock by the tables.
@@ -217,7 +234,7 @@ func (r Results) safetyLimits(g grid) []string {
 	})
 	if len(optimistic) > 0 && every(optimistic, Cell.held) {
 		limits = append(limits, "Optimistic locking (UPDATE ... WHERE version = 7) needs no token, "+
-			"and lost no update wherever it was tried under the tables' faults.")
+			"and lost no update wherever it was tried under the tables' faults. It protects only the row that it checks.")
 	}
 	return limits
 }

@@ -90,14 +90,37 @@ func TestComparisonShowsEveryUnexpectedRunOnce(t *testing.T) {
 	}
 }
 
-// Checking only writes is not enough for any lock in this scenario.
-func TestComparisonNamesAnotherLocksLostUpdateDespiteASufficientGuard(t *testing.T) {
-	for guard, want := range map[chaos.Guard]bool{chaos.GuardWrites: false, chaos.GuardReadsWrites: true, chaos.GuardCAS: true} {
-		c := twoHolders(oldHolderFirst, "etcd", guard)
-		c.Corruptions = 1
-
-		assertContainsIff(t, want, render(t, comparisonOf(c).Markdown), "- etcd in "+oldHolderFirst, string(guard))
+func TestComparisonNamesAnotherLocksBreakOnlyIfItsGuardShouldSuffice(t *testing.T) {
+	const powerLoss = "power-loss-everysec"
+	tests := map[string]struct {
+		scenario, like string
+		guard          chaos.Guard
+		lostUpdates    int
+		wantNamed      bool
+	}{
+		"fenced writes never suffice here": {oldHolderFirst, fiveMasters, chaos.GuardWrites, 1, false},
+		"fencing fails":                    {oldHolderFirst, fiveMasters, chaos.GuardReadsWrites, 1, true},
+		"optimistic locking fails":         {oldHolderFirst, plainLock, chaos.GuardCAS, 1, true},
+		"tokens from INCR may repeat":      {powerLoss, plainLock, chaos.GuardReadsWrites, 1, false},
+		"only a token repeats":             {powerLoss, fiveMasters, chaos.GuardReadsWrites, 0, true},
+		"an orphaned key is allowed":       {"ghost-lock", fiveMasters, chaos.GuardCAS, 0, false},
+		"a lost update is not":             {"ghost-lock", fiveMasters, chaos.GuardCAS, 1, true},
 	}
+	for name, tt := range tests {
+		c := twoHolders(tt.scenario, "mine", tt.guard)
+		c.Corruptions = tt.lostUpdates
+		r := comparisonOf(c)
+		r.Locks = []Lock{{Name: "mine", Like: []string{tt.like}}}
+
+		assertContainsIff(t, tt.wantNamed, render(t, r.Markdown), "- mine in "+tt.scenario, name)
+	}
+}
+
+func TestComparisonShowsTheRunsOnAChosenResource(t *testing.T) {
+	c := twoHolders("gc-pause/postgres", "etcd", chaos.NoGuard)
+	c.Resource = "postgres"
+
+	assert.Contains(t, render(t, comparisonOf(c).Markdown), "| etcd | BROKE | – |")
 }
 
 func TestComparisonCreditsOptimisticLockingOnlyIfAllItsRunsHeld(t *testing.T) {
