@@ -76,7 +76,7 @@ func (n Numbers) call(r Row) (call, handling string) {
 	const (
 		stop     = "Stop the work when the lock's context is canceled."
 		failOpen = "On redlock.ErrNoQuorum, log the error and work without the lock. Create the client with redlock.New, which works while Redis is down. " +
-			"Call Start, and exit if redis.IsAuthError(err)." // a wrong password also matches ErrNoQuorum
+			"Call Start, and exit on an error other than redlock.ErrNoQuorum, or if redis.IsAuthError(err)." // a wrong password also matches ErrNoQuorum
 		release = "Release the lock after the job."
 		rejoin  = "If Lead returns an error, log it, wait a second and call Lead again, unless ctx is done or the error is redlock.ErrClosed."
 	)
