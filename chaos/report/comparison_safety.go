@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -203,7 +204,10 @@ func (r Results) surprisesOutside(alone, fenced safetyTable) (lines []string) {
 		isShown := alone.shows(c) || fenced.shows(c)
 		isInconclusive := !c.decided() && !c.impossible()
 		if !isShown && (r.isSurprise(c) || isInconclusive || r.guardFellShort(c)) {
-			what := c.Symptom() + textIf(c.Why != "", " ("+c.Why+")")
+			what := c.Symptom()
+			if detail := cmp.Or(c.Why, c.Others); detail != "" && detail != what {
+				what += " (" + detail + ")"
+			}
 			lines = append(lines, fmt.Sprintf("%s in %s, %s: %s", c.Scheme, c.Fault, c.Guard.Label(), what))
 		}
 	}

@@ -116,6 +116,14 @@ func TestComparisonNamesAnotherLocksBreakOnlyIfItsGuardShouldSuffice(t *testing.
 	}
 }
 
+// A guard allows two holders, so they do not explain why such a run broke.
+func TestComparisonSaysThatATokenRepeated(t *testing.T) {
+	c := twoHolders("power-loss-everysec", "redsync", chaos.GuardReadsWrites)
+	c.Others = "1 duplicate token"
+
+	assert.Contains(t, render(t, comparisonOf(c).Markdown), "two clients held the lock at once (1 duplicate token)")
+}
+
 func TestComparisonShowsTheRunsOnAChosenResource(t *testing.T) {
 	c := twoHolders("gc-pause/postgres", "etcd", chaos.NoGuard)
 	c.Resource = "postgres"

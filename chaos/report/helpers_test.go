@@ -349,16 +349,14 @@ func comparisonRows() []comparisonRow {
 	redisLibraries := []string{"redsync", "redislock", "rueidislock", "redisson"}
 	withTokens := slices.Concat(ours, []string{"etcd", "zookeeper", "postgres-row"})
 	withoutLease := []string{"postgres-advisory"}
-	afterExpiry := locksByGuard{
-		chaos.GuardReadsWrites: withTokens,
-		chaos.GuardCAS:         redisLibraries,
-		cannotRun:              withoutLease,
+	afterExpiry := func(fencing chaos.Guard) locksByGuard {
+		return locksByGuard{fencing: withTokens, chaos.GuardCAS: redisLibraries, cannotRun: withoutLease}
 	}
 
 	return []comparisonRow{
-		{fault: "gc-pause", needs: afterExpiry, why: "the lock has no lease"},
-		{fault: "delayed-write", needs: afterExpiry, why: "the lock has no lease"},
-		{fault: oldHolderFirst, needs: afterExpiry, why: "the lock has no lease"},
+		{fault: "gc-pause", needs: afterExpiry(chaos.GuardWrites), why: "the lock has no lease"},
+		{fault: "delayed-write", needs: afterExpiry(chaos.GuardWrites), why: "the lock has no lease"},
+		{fault: oldHolderFirst, needs: afterExpiry(chaos.GuardReadsWrites), why: "the lock has no lease"},
 		{fault: "clock-jump", needs: locksByGuard{
 			chaos.NoGuard:          {"rueidislock", "redisson"},
 			chaos.GuardReadsWrites: ours,
@@ -369,15 +367,15 @@ func comparisonRows() []comparisonRow {
 			chaos.GuardCAS:         redisLibraries,
 		}},
 		{fault: "oversell", needs: locksByGuard{
-			chaos.NoGuard:          withoutLease,
-			chaos.GuardReadsWrites: withTokens,
-			chaos.GuardCAS:         append([]string{noLock}, redisLibraries...),
+			chaos.NoGuard:     withoutLease,
+			chaos.GuardWrites: withTokens,
+			chaos.GuardCAS:    append([]string{noLock}, redisLibraries...),
 		}},
 		{fault: "server-clock-jump", why: "a Go program has no clock that can jump", needs: locksByGuard{
-			chaos.NoGuard:          {"zookeeper", "postgres-advisory"},
-			chaos.GuardReadsWrites: append([]string{"postgres-row"}, ours...),
-			chaos.GuardCAS:         redisLibraries,
-			cannotRun:              {"etcd"},
+			chaos.NoGuard:     {"zookeeper", "postgres-advisory"},
+			chaos.GuardWrites: append([]string{"postgres-row"}, ours...),
+			chaos.GuardCAS:    redisLibraries,
+			cannotRun:         {"etcd"},
 		}},
 		{fault: "minority-down", why: "a single server has no minority", needs: locksByGuard{
 			chaos.NoGuard:  {fiveMasters, "etcd", "zookeeper"},
