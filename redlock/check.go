@@ -90,7 +90,7 @@ func (c *Client) recordHealth(master int, m MasterHealth) {
 	if !slices.ContainsFunc(m.Findings, isUnfit) { // an unfit master's time may be unknown
 		c.core.masters.SetTime(master, time.Now().Add(m.ClockOffset-m.RoundTrip/2))
 	}
-	if i := slices.IndexFunc(m.Findings, func(f Finding) bool { return f.Code == FindingEviction }); i >= 0 {
+	if i := slices.IndexFunc(m.Findings, isEviction); i >= 0 {
 		c.core.evictions.Store(master, m.Findings[i])
 	} else {
 		c.core.evictions.Delete(master)
@@ -149,7 +149,8 @@ func checkError(ctx context.Context, h Health, need, spare int) error {
 	return e
 }
 
-func isUnfit(f Finding) bool { return f.Code.Severity() == Unfit }
+func isUnfit(f Finding) bool    { return f.Code.Severity() == Unfit }
+func isEviction(f Finding) bool { return f.Code == FindingEviction }
 
 // onlyRejoining reports whether a check failed only because restarted masters cannot vote yet. See
 // [WithRejoinDelay].
@@ -168,7 +169,10 @@ var stragglerWait = 50 * time.Millisecond
 // trips after the TCP and TLS handshakes: authentication, the check and the acquisition. Selecting
 // a database other than 0 adds a fourth.
 //
-// Without Start, the client may not notice that two of its addresses refer to the same server.
+// Without Start, the client may not notice that two of its addresses refer to the same server. Its
+// first token also follows the fastest clock, so if that clock is ahead and a master then loses its
+// data, a token can repeat. For the cases that remain even with Start, see
+// https://github.com/quorumlock/quorumlock/blob/main/docs/design/proofs/tokens.md#where-fencing-ends.
 //
 // By default, each master is allowed 1 s to connect and 2 s per reply. To allow more time to
 // connect, add dial_timeout to the URL, as in redis://host:6379?dial_timeout=5s. For slower
@@ -185,7 +189,8 @@ var stragglerWait = 50 * time.Millisecond
 // Once Start has been called, even unsuccessfully, a master receives no requests and cannot vote
 // until it passes the check. The client reruns the check when it has a request for such a master.
 // An unfit master is reported to [Trace].MasterUnfit, unless Start returns [ErrUnfit] for it, and
-// is used again once you have fixed it.
+// is used again once you have fixed it. A master that may evict locks passes the check, but is
+// reported to [Trace].MasterWarning.
 //
 // The client also rechecks a master that refuses a request the way an unfit master would, or that
 // reports a different run_id. If the client's Redis user later loses only some of its ACL
@@ -224,13 +229,39 @@ func newAdmission(c *Client, config *diagnosis.Config) *diagnosis.Admission {
 	return &diagnosis.Admission{
 		Config:   config,
 		Lifetime: c.core.lifetime,
-		Admitted: c.recordHealth,
+		Admitted: c.admit,
 		Unfit:    c.reportUnfit,
 	}
 }
 
+// admit records the health of a master that has passed its check, and warns if that master may
+// evict locks. No other warning is reported, because only eviction causes two holders without a
+// fault. For example, every Redis with the default settings lacks persistence.
+func (c *Client) admit(master int, m MasterHealth) {
+	c.recordHealth(master, m)
+	if i := slices.IndexFunc(m.Findings, isEviction); i >= 0 {
+		c.reportWarning(master, m.Findings[i])
+	}
+}
+
+// reportWarning calls [Trace].MasterWarning, unless the client is closed or has already done so for
+// this master. The call has its own goroutine, because the admission holds its mutex.
+func (c *Client) reportWarning(master int, finding Finding) {
+	c.core.beginWork()
+	if _, repeated := c.core.warnings.Swap(master, true); repeated || c.core.closed() {
+		c.core.endWork()
+		return
+	}
+	report := firstNonNil(c.settings.trace.MasterWarning, LogTrace(nil).MasterWarning)
+	go func() { // not runInBackground, because the check does not run on the client's clock
+		defer c.core.endWork()
+		report(master, &MasterError{Node: c.core.masters.Name(master), Err: finding})
+	}()
+}
+
 // watchMasters arranges for masters that turn out to be unfit to be reported to
-// [Trace].MasterUnfit, even if the user never calls Start.
+// [Trace].MasterUnfit, even if the user never calls Start. It does nothing if that callback is nil,
+// because confirming that a master is unfit takes extra requests.
 func (c *Client) watchMasters() {
 	if config, err := c.checkConfig(c.core.lifetime, nil); err == nil && c.settings.trace.MasterUnfit != nil {
 		newAdmission(c, config).Watch(redisServers(c))
@@ -241,8 +272,9 @@ func (c *Client) watchMasters() {
 func (c *Client) reportUnfit(master int, finding Finding) {
 	c.core.beginWork()
 	defer c.core.endWork()
-	if f := c.settings.trace.MasterUnfit; f != nil && !c.core.closed() {
-		f(master, &MasterError{Node: c.core.masters.Name(master), Err: finding})
+	if !c.core.closed() {
+		report := firstNonNil(c.settings.trace.MasterUnfit, LogTrace(nil).MasterUnfit)
+		report(master, &MasterError{Node: c.core.masters.Name(master), Err: finding})
 	}
 }
 

@@ -85,6 +85,12 @@ type Client struct {
 // [Client] before closing the go-redis clients, since it may still be using their connections.
 // Errors match [ErrInvalid].
 //
+// Without Start, the client never reports a master that may evict locks, and reports an unfit
+// master only if the client's trace sets [Trace].MasterUnfit. Its first token also follows the
+// fastest clock, so if that clock is ahead and a master then loses its data, a token can repeat.
+// For the cases that remain even with Start, see
+// https://github.com/quorumlock/quorumlock/blob/main/docs/design/proofs/tokens.md#where-fencing-ends.
+//
 // The following go-redis clients are supported:
 //
 //   - A client from [redis.NewClient] is the best choice, because it requires the fewest commands.
@@ -341,6 +347,9 @@ type core struct {
 	// evictions maps the index of each master that may evict keys to the Finding from its latest
 	// check, so that the error for a lost lock can suggest eviction as a possible cause.
 	evictions sync.Map
+
+	// warnings holds the index of each master that has been reported to [Trace].MasterWarning.
+	warnings sync.Map
 
 	// lastHolder caches the latest result of heldBy, for reuse while the holder stays the same.
 	lastHolder atomic.Pointer[heldError]

@@ -234,10 +234,7 @@ func (c *core) noteBlocked(name string, s *settings, waited time.Duration) {
 		if stuck == nil || len(stuck.Undated) > 0 {
 			return
 		}
-		report := s.trace.Stuck
-		if report == nil {
-			report = LogTrace(nil).Stuck
-		}
+		report := firstNonNil(s.trace.Stuck, LogTrace(nil).Stuck)
 		report(name, stuck)
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorumlock/quorumlock/internal/manual"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
@@ -15,6 +16,10 @@ type Op = transport.Op
 
 // A Trace is a set of callbacks for lock events. Any of them may be nil. [LogTrace] returns a Trace
 // that logs the events, and [JoinTraces] combines several traces.
+//
+// MasterUnfit, MasterWarning, OtherList and Stuck report problems that an operator must fix. If one
+// of them is nil, the client logs its event to [slog.Default], as LogTrace would. To silence the
+// message, set the callback to an empty function.
 //
 // Callbacks are invoked with no mutex held. A callback that blocks delays operations on its lock,
 // although the lock's context is still canceled on time. A callback must not wait for Extend or
@@ -83,15 +88,25 @@ type Trace struct {
 	// traces.
 	MasterUnfit func(master int, err error)
 
+	// MasterWarning is called once for each master that passes the check of [Connect] or
+	// [Client.Start] but may evict locks, because its maxmemory-policy is not noeviction. The master
+	// still votes. The error is a *[MasterError] wrapping a [Finding]. [Client.Check] has the other
+	// warnings, and also shows a policy that has changed since the start.
+	//
+	// It is called only on the client's trace. Each call has its own goroutine, so calls may overlap,
+	// and may come after Start has returned.
+	MasterWarning func(master int, err error)
+
 	// OtherList is called if a master reveals another client whose masters or quorum are
 	// incompatible with this client's, so that both could hold the lock at once. The error is a
 	// [Finding]. It is called at most once a minute per lock, and for at most 16 locks. See
 	// https://github.com/quorumlock/quorumlock/blob/main/docs/operate/changing-masters.md.
+	//
+	// If a call has its own trace without OtherList, the client's trace gets the report.
 	OtherList func(name string, err error)
 
 	// Stuck is called if callers are blocked by a lock that will not become free on its own; see
-	// [WithStuckAfter]. The error is a *[StuckError]. If Stuck is nil, the client logs an error to
-	// [slog.Default].
+	// [WithStuckAfter]. The error is a *[StuckError].
 	//
 	// The client first checks a lock once a caller has waited 5 s for it, or after two refusals at
 	// least 5 s apart. It then rechecks at most once a minute, calling Stuck each time it finds the
@@ -111,15 +126,16 @@ type Trace struct {
 //
 //	debug  requests and replies, extensions, attempts that were canceled or found the lock held
 //	info   grants, releases
-//	warn   failures to acquire, extend or release; keys deleted late; a former leader's error
+//	warn   failures to acquire, extend or release; keys deleted late; a former leader's error;
+//	       masters that may evict locks
 //	error  lost or stuck locks, unfit masters, clients that use different masters
 //
 // A master that comes back from an outage may answer thousands of releases at once, so LogTrace
 // warns of a key deleted late at most once a minute per master, and logs the rest at debug level.
 //
 // Every record about a lock includes the name attribute. The other attributes are op, node (the
-// master's index), took, token, until, held and err. Secrets are never logged, even if they appear
-// in an error from a server or proxy.
+// master's index), took, token, until, held, err and help (a link to the manual). Secrets are never
+// logged, even if they appear in an error from a server or proxy.
 func LogTrace(logger *slog.Logger) *Trace {
 	if logger == nil {
 		logger = slog.Default()
@@ -179,6 +195,11 @@ func LogTrace(logger *slog.Logger) *Trace {
 			logger.LogAttrs(context.Background(), slog.LevelError, "redlock: master unfit",
 				slog.Int("node", master), errAttr(err))
 		},
+		MasterWarning: func(master int, err error) {
+			help := manual.URL("docs/operate/masters.md#servers-that-already-exist")
+			logger.LogAttrs(context.Background(), slog.LevelWarn, "redlock: master may lose locks",
+				slog.Int("node", master), errAttr(err), slog.String("help", help))
+		},
 		OtherList: func(name string, err error) {
 			log(slog.LevelError, "redlock: other list of masters", name, errAttr(err))
 		},
@@ -231,6 +252,7 @@ func JoinTraces(traces ...*Trace) *Trace {
 			OtherList:      join2(joined.OtherList, t.OtherList),
 			Stuck:          join2(joined.Stuck, t.Stuck),
 			MasterUnfit:    join2(joined.MasterUnfit, t.MasterUnfit),
+			MasterWarning:  join2(joined.MasterWarning, t.MasterWarning),
 		}
 	}
 	return joined
@@ -279,6 +301,17 @@ func either[F any](f, g F, second bool) F {
 		return g
 	}
 	return f
+}
+
+// firstNonNil returns the first callback that is not nil, like [cmp.Or], which cannot compare
+// functions.
+func firstNonNil[A any](callbacks ...func(A, error)) func(A, error) {
+	for _, f := range callbacks {
+		if f != nil {
+			return f
+		}
+	}
+	return nil
 }
 
 // errAttr returns a log attribute for err, with secrets redacted.

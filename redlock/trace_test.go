@@ -361,6 +361,7 @@ func TestLogTraceLogsProblemsAsWarningsOrErrors(t *testing.T) {
 	trace.CleanedUp("lock", 3)
 	trace.LeadFailed("lock", errCaller)
 	trace.MasterUnfit(3, errCaller)
+	trace.MasterWarning(3, errCaller)
 	trace.OtherList("lock", errCaller)
 	trace.Stuck("lock", errCaller)
 
@@ -373,6 +374,8 @@ func TestLogTraceLogsProblemsAsWarningsOrErrors(t *testing.T) {
 		`level=WARN msg="redlock: key deleted late" name=lock node=3`,
 		`level=WARN msg="redlock: former leader failed" name=lock err="an error of the caller"`,
 		`level=ERROR msg="redlock: master unfit" node=3 err="an error of the caller"`,
+		`level=WARN msg="redlock: master may lose locks" node=3 err="an error of the caller" `+
+			`help=https://github.com/quorumlock/quorumlock/blob/main/docs/operate/masters.md#servers-that-already-exist`,
 		`level=ERROR msg="redlock: other list of masters" name=lock err="an error of the caller"`,
 		`level=ERROR msg="redlock: stuck" name=lock err="an error of the caller"`,
 	)
