@@ -215,6 +215,9 @@ func TestRunNamesEvictionAsACauseOfALostLock(t *testing.T) {
 
 			got.assertExit(t, exitLockLost)
 			assertContainsIf(t, tt.wantEviction, got.stderr, "may have evicted the lock")
+			if tt.forceRelease { // only a failed release adds the remedy
+				assertContainsIf(t, tt.wantEviction, got.stderr, "a cache must keep evicting")
+			}
 		})
 	}
 }
