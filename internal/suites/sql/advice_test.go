@@ -189,17 +189,23 @@ func TestPausedTransactionBlocksSuccessorsUntilTheServerAbortsIt(t *testing.T) {
 }
 
 // The manual's ALTER ROLE statement sets the idle timeout of the role app to the default lease of 10 s.
-func TestDocumentedRoleSettingReachesANewSession(t *testing.T) {
+func TestDocumentedRoleSettingReachesOnlyNewSessionsOfThatRole(t *testing.T) {
 	page := testenv.ReadPage(t, "../../../docs/operate/token-table.md")
 	dsn := postgresDSN(t)
 	admin, _ := newRecipeSchema(t, dsn, "roles")
+	mustExec(t, admin, "CREATE ROLE app LOGIN; CREATE ROLE member LOGIN IN ROLE app")
+	timeoutOf := func(db *sql.DB) (timeout string) {
+		require.NoError(t, db.QueryRow("SHOW idle_in_transaction_session_timeout").Scan(&timeout))
+		return timeout
+	}
+	running := openDB(t, "postgres", dsn+" user=app")
+	require.NoError(t, running.Ping())
 
-	mustExec(t, admin, "CREATE ROLE app LOGIN; "+page.Find("ALTER ROLE [^`]*"))
-	app := openDB(t, "postgres", dsn+" user=app")
+	mustExec(t, admin, page.Find("ALTER ROLE [^`]*"))
 
-	var timeout string
-	require.NoError(t, app.QueryRow("SHOW idle_in_transaction_session_timeout").Scan(&timeout))
-	assert.Equal(t, redlock.DefaultTTL.String(), timeout)
+	assert.Equal(t, redlock.DefaultTTL.String(), timeoutOf(openDB(t, "postgres", dsn+" user=app")), "a new session")
+	assert.Equal(t, "0", timeoutOf(running), "a session that was already open")
+	assert.Equal(t, "0", timeoutOf(openDB(t, "postgres", dsn+" user=member")), "a member of the role")
 }
 
 // The idle timeout also aborts healthy transactions that use no guard. The manual's remedy is a SET LOCAL statement

@@ -73,14 +73,16 @@ func TestRulesAllQuoteABoldSentenceOfTheGuide(t *testing.T) {
 }
 
 func TestRulesForAGuardedTransactionAllHaveARow(t *testing.T) {
-	section := readGuide(t).Section("Rules for a guarded transaction")
+	guide := readGuide(t)
 	var tested []string
 	for _, r := range slices.Concat(rules, mysqlRules) {
 		tested = append(tested, r.sentence)
 	}
 
-	for _, sentence := range boldSentences(section) {
-		assert.Contains(t, tested, sentence, "each bold sentence in this section of go.md needs a row in rules")
+	for _, title := range []string{"Rules for a guarded transaction", "Leader election"} {
+		for _, sentence := range boldSentences(guide.Section(title)) {
+			assert.Contains(t, tested, sentence, "each bold sentence in section %q of go.md needs a row in rules", title)
+		}
 	}
 }
 
