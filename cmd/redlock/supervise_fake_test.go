@@ -36,6 +36,8 @@ const (
 	killed     = "killed" // the job was killed at its deadline
 	gotSIGTERM = "terminated"
 	gotSIGHUP  = "hangup"
+
+	commandGotSIGTERM = "only the command was terminated"
 )
 
 // neverStarted is the history of a host that has not started a job.
@@ -122,6 +124,7 @@ func (h *fakeHost) startFake(spec job.Spec) (*job.Job, error) {
 	deadline := time.AfterFunc(spec.KillAfter, p.kill)
 	j.KillAfter = func(d time.Duration) { deadline.Reset(d) }
 	j.Signal = p.signal
+	j.TerminateCommand = p.terminateCommand
 
 	h.mu.Lock()
 	h.record(started)
@@ -166,6 +169,13 @@ func (p *fakeJobProcess) signal(s os.Signal) {
 	if s == syscall.SIGTERM && p.host.command.polite {
 		time.AfterFunc(time.Second, p.exit)
 	}
+}
+
+// terminateCommand records the call. The command then waits for its tasks, so it does not exit sooner.
+func (p *fakeJobProcess) terminateCommand() {
+	p.host.mu.Lock()
+	defer p.host.mu.Unlock()
+	p.host.record(commandGotSIGTERM)
 }
 
 // job returns the job that started last.

@@ -55,6 +55,7 @@ func Start(spec Spec) (*Job, error) {
 	j.pid, j.handle = cmd.Process.Pid, job
 	j.timer = time.AfterFunc(spec.KillAfter, j.kill)
 	j.Signal, j.KillAfter = j.interrupt, func(d time.Duration) { j.timer.Reset(d) }
+	j.TerminateCommand = func() { j.interrupt(os.Interrupt) }
 	go func() {
 		cmd.Wait()
 		j.mu.Lock()

@@ -28,7 +28,7 @@ const (
 	searchInterval = time.Second
 
 	// flushTime is how long a process may outlive the command, for example to flush its output,
-	// before it is reported as a leftover.
+	// before it counts as a leftover.
 	flushTime = 250 * time.Millisecond
 
 	// killTime is how long a process is given to exit after SIGKILL.
@@ -53,13 +53,14 @@ type keeper struct {
 	pid      int  // the command's process ID, which is also its process group ID
 	daemons  bool // processes outside that group belong to the job
 
-	result     Result
-	signals    int  // number of signals sent to the whole job
-	exited     bool // the command has exited; other processes may remain
-	killedAt   time.Time
-	foreign    bool      // a termination signal could not be delivered to some process
-	reachedAt  time.Time // once foreign is set, when the keeper last saw a process it can signal
-	unkillable bool
+	result      Result
+	signals     int  // number of signals sent to the whole job
+	owesSIGTERM bool // only the command has had SIGTERM, so leftovers still need theirs
+	exited      bool // the command has exited; other processes may remain
+	killedAt    time.Time
+	foreign     bool      // a termination signal could not be delivered to some process
+	reachedAt   time.Time // once foreign is set, when the keeper last saw a process it can signal
+	unkillable  bool
 }
 
 // A process describes a descendant of the current process.
@@ -157,18 +158,26 @@ func (k *keeper) watch(orders <-chan order, changed <-chan os.Signal) {
 		k.lookForUnkillable()
 		select {
 		case o := <-orders:
-			if o.Signal != 0 {
+			switch {
+			case o.CommandOnly:
+				k.terminateCommand()
+			case o.Signal != 0:
 				k.signal(o.Signal)
-				continue
+			default:
+				stop()
+				deadline, stop = clock.WithTimeout(context.Background(), system, o.KillAfter)
 			}
-			stop()
-			deadline, stop = clock.WithTimeout(context.Background(), system, o.KillAfter)
 		case <-due:
 			k.result.Killed, k.killedAt = true, time.Now()
 		case <-search:
 			k.terminal.findStopped(k.pid)
 		case <-flushed:
-			k.reportLeftovers()
+			if k.owesSIGTERM {
+				k.signal(syscall.SIGTERM)
+				flushed = time.After(flushTime) // report only the leftovers that survive it
+			} else {
+				k.reportLeftovers()
+			}
 		case <-changed:
 		case <-poll:
 		}
@@ -212,6 +221,17 @@ func (k *keeper) reportLeftovers() {
 	k.reports.Encode(r)
 }
 
+// terminateCommand implements [Job].TerminateCommand. It leaves the signal count unchanged, because
+// the other processes continue, so their output is not truncated; see WatchSignals.
+func (k *keeper) terminateCommand() {
+	if k.exited || kill(k.pid, syscall.SIGTERM) == syscall.EPERM {
+		k.signal(syscall.SIGTERM)
+		return
+	}
+	kill(k.pid, syscall.SIGCONT) // a stopped process cannot handle a signal
+	k.owesSIGTERM = true
+}
+
 // signal implements [Job].Signal, sending s to each process only once. It notifies the owner if a
 // process might survive the signal.
 func (k *keeper) signal(s syscall.Signal) {
@@ -219,6 +239,9 @@ func (k *keeper) signal(s syscall.Signal) {
 	if reloads && !k.exited {
 		syscall.Kill(k.pid, s)
 		return
+	}
+	if s == syscall.SIGTERM {
+		k.owesSIGTERM = false
 	}
 	targets := []int{}
 	inGroup := !k.exited || !k.daemons
