@@ -4,7 +4,9 @@ package main
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -53,6 +55,34 @@ func TestCommandsRunAScriptWithoutAnInterpreterLine(t *testing.T) {
 				assertExit(t, 7, script+" exited with status 7")
 			assertFile(t, path, output)
 		})
+	}
+}
+
+// Windows always searches the current folder. Here, a relative entry in PATH has the same effect.
+func TestCommandsAdviseThePathOfAProgramInTheCurrentFolder(t *testing.T) {
+	env := append(startMasters(t, 1).env(), withToken("1")...)
+	dir := t.TempDir()
+	require.NoError(t, os.Mkdir(filepath.Join(dir, "bin"), 0o700))
+	require.NoError(t, os.Symlink(programWith(t, "#!/bin/sh\n"), filepath.Join(dir, "job")))
+	require.NoError(t, os.Symlink("../job", filepath.Join(dir, "bin", "job")))
+
+	for path, advised := range map[string]string{".": "./job", "bin": "./bin/job"} {
+		for _, command := range []string{"run --key=k " + longTTL, "lead --key=k " + longTTL, "write report"} {
+			start := func(program string) (status int, output string) {
+				cmd := exec.CommandContext(bounded(t), testBinary(t), append(strings.Fields(command), "--", program)...)
+				cmd.Dir = dir
+				cmd.Env = slices.Concat(env, []string{runAsRedlock + "=1", "PATH=" + path})
+				out, _ := cmd.CombinedOutput()
+				return cmd.ProcessState.ExitCode(), string(out)
+			}
+
+			status, output := start("job")
+			assert.Equal(t, exitNotExecutable, status, command)
+			assert.Contains(t, output, "write "+advised+"\n", command)
+
+			status, output = start(advised)
+			assert.Zero(t, status, "%s: %s", command, output)
+		}
 	}
 }
 
