@@ -125,6 +125,25 @@ func TestSkippedCronLineKeepsTheBackupOnlyInsideAShell(t *testing.T) {
 	}
 }
 
+// The report fails once. A second call to redlock, as by a scheduler that retries, is skipped because of the minimum hold.
+func TestFailedJobSucceedsOnlyWithTheDocumentedRetry(t *testing.T) {
+	retry := readPage(t, "docs/guide/command.md").Section("cron").Find(`-- sh -c '(report \|\| .*?)'`)
+	run := strings.Fields("run --key=report --ttl=10m --min-hold=1h --skip-if-held sh -c")
+	define := func() string {
+		return "cd '" + t.TempDir() + "'; sleep() { :; }; report() { [ -e failed ] || { : >failed; return 1; }; echo ran; }; "
+	}
+
+	env, job := startMasters(t, 1).env(), define()+"report"
+	execute(env, append(run, job)...).assertExit(t, 1)
+	outside := execute(env, append(run, job)...)
+	outside.assertExit(t, 0)
+	assert.Empty(t, outside.stdout)
+
+	inside := execute(startMasters(t, 1).env(), append(run, define()+retry)...)
+	inside.assertExit(t, 0)
+	assert.Equal(t, "ran\n", inside.stdout)
+}
+
 // Init leaves a marker key on each master for strict mode. Without --strict, doctor only notes that key.
 func TestDoctorAcceptsTheMarkerAfterStrictMode(t *testing.T) {
 	c := startServers(t, 3)
