@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"sync/atomic"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -28,6 +29,7 @@ type etcdLock struct {
 	client  *clientv3.Client
 	session *concurrency.Session
 	mutex   *concurrency.Mutex
+	expiry  *atomic.Pointer[time.Time] // of the session's lease, as last confirmed by the cluster
 }
 
 func openEtcd(_ context.Context, c Config) (Lock, error) {
@@ -71,11 +73,29 @@ func (l *etcdLock) newSession(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	l.session, err = concurrency.NewSession(l.client, concurrency.WithLease(lease.ID))
+	if l.session, err = concurrency.NewSession(l.client, concurrency.WithLease(lease.ID)); err != nil {
+		return err
+	}
+	l.mutex = concurrency.NewMutex(l.session, l.Name)
+	renewals, err := l.client.KeepAlive(l.session.Ctx(), lease.ID) // shares the session's requests
 	if err == nil {
-		l.mutex = concurrency.NewMutex(l.session, l.Name)
+		l.expiry = followExpiry(lease.TTL, renewals)
 	}
 	return err
+}
+
+// followExpiry returns the expiry of a new lease of the given length, and moves it after each
+// renewal.
+func followExpiry(seconds int64, renewals <-chan *clientv3.LeaseKeepAliveResponse) *atomic.Pointer[time.Time] {
+	expiry := new(atomic.Pointer[time.Time])
+	renew := func(seconds int64) { expiry.Store(new(time.Now().Add(time.Duration(seconds) * time.Second))) }
+	renew(seconds)
+	go func() {
+		for renewal := range renewals {
+			renew(renewal.TTL)
+		}
+	}()
+	return expiry
 }
 
 // abandon lets the session expire after a failed request, because the request may have taken effect
@@ -102,11 +122,13 @@ func (l *etcdLock) lost() bool {
 	}
 }
 
+// Remaining counts from the last renewal, because the library notices an expired lease up to a
+// second late. It does not ask the cluster, whose answer would excuse a lease that it has lost.
 func (l *etcdLock) Remaining(context.Context) (time.Duration, error) {
 	if l.lost() {
 		return 0, nil
 	}
-	return l.TTL, nil
+	return time.Until(*l.expiry.Load()), nil
 }
 
 func (l *etcdLock) Release(ctx context.Context) error {

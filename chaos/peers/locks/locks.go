@@ -22,8 +22,8 @@ type Lock interface {
 	Acquire(ctx context.Context) (token int64, err error)
 
 	// Remaining returns how much longer the lock is valid according to the library: 0 or less if it
-	// is lost, or NoEnd if it has no lease. Some libraries renew the lease automatically and report
-	// only its loss. For those, Remaining returns the full lease until the lock is lost.
+	// is lost, or NoEnd if it has no lease. If the library renews the lease automatically and hides
+	// its renewals, Remaining returns the full lease until the lock is lost.
 	Remaining(ctx context.Context) (time.Duration, error)
 
 	// Extend renews the lease. It does nothing if the lock needs no explicit renewal.
