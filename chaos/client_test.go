@@ -208,3 +208,17 @@ func TestTryAcquireOnAnotherSystemAsksUntilALeaderAnswers(t *testing.T) {
 		})
 	}
 }
+
+// A client whose faults explain an error would never get an answer, so its retries would only use up the holder's lease.
+func TestTryAcquireOnAnotherSystemAsksOnceIfFaultsExplainTheError(t *testing.T) {
+	cluster := &electingCluster{checkBackend: checkBackend{remaining: time.Second}, timeouts: 100}
+	lock := Scheme{Program: "lock", Masters: 3}
+	script := NewScript(cluster, NewRecorder(cluster.Now, nil), Scenario{TTL: time.Second}, lock, NoGuard)
+	script.Client(1).Acquire()
+	script.down["A"], script.down["B"] = true, true
+
+	script.Client(2).TryAcquire()
+
+	assert.NoError(t, script.Err())
+	assert.Equal(t, 2, cluster.attempts, "one attempt by each client")
+}

@@ -40,6 +40,7 @@ func TestComparisonDerivesEachCellFromItsRun(t *testing.T) {
 		"lost update": {Cell{Scheme: oneMaster, Verdict: chaos.Breaks, Overlaps: 1, Corruptions: 1}, "BROKE", "LOST"},
 		"our five":    {Cell{Scheme: fiveMasters, Verdict: chaos.Breaks, Overlaps: 1, Corruptions: 1}, `BROKE\*`, `LOST\*`},
 		"their five":  {Cell{Scheme: "redsync", Verdict: chaos.Breaks, Overlaps: 1, Corruptions: 1}, `BROKE\*`, `LOST\*`},
+		"their one":   {Cell{Scheme: "redislock", Verdict: chaos.Breaks, Overlaps: 1, Corruptions: 1}, "BROKE", "LOST"},
 		"unavailable": {Cell{Scheme: oneMaster, Verdict: chaos.Breaks, Others: "stuck"}, "BROKE in another way: stuck", lostNone},
 		"busy":        {Cell{Scheme: oneMaster, Verdict: chaos.Inconclusive, Busy: true}, noResult, noResult},
 		"unexpected": {
