@@ -55,7 +55,8 @@ const (
 		"and any lock or fault that had no fenced run."
 	tokensAbout = "**quorumlock's tokens are weaker than those of etcd and ZooKeeper, which do not depend on clocks.** After data loss, " +
 		"`redlock` and `redlock-one` rely on the servers' clocks, so a wrong clock " +
-		"[can repeat a token](../design/proofs/tokens.md#where-fencing-ends). A token from a plain INCR counter can repeat after data loss alone."
+		"[can repeat a token](../design/proofs/tokens.md#where-fencing-ends). A token from a plain INCR counter can repeat after data loss alone, " +
+		"as can [those of etcd, ZooKeeper and PostgreSQL](../guide/choosing.md#other-candidates) unless you take precautions."
 	notNeeded = "not needed"
 )
 
