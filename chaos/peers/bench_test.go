@@ -44,14 +44,17 @@ func TestBenchPrintsEveryMeasurement(t *testing.T) {
 	// table has one more row, for quorumlock.
 	assertOutputMatches(t, []string{"bench", "--rounds=1", "--interval=1ms", "--redlock", redlock},
 		`128 callers.*four callers.*one caller.*32 clients`,
-		`Five masters: throughput, 1 to 2 ms`+header+ours+rows(6, peer),
+		`Five masters: throughput, 1, 1, 1.5, 2 and 2 ms away`+header+ours+rows(6, peer),
 		`Five masters: throughput, loopback`+header+ours+rows(5, peer),
 		`Five masters: latency`+header+rows(7, latency),
-		`One Redis: throughput, 1 to 2 ms`+header+ours+rows(4, peer),
+		`One Redis: throughput, 1.5 ms away`+header+ours+rows(4, peer),
 		`One Redis: throughput, loopback`+header+ours+rows(4, peer),
 		`One Redis: latency`+header+rows(5, latency),
+		`Five masters: latency.*\n\n.*locks/s, 1, 1, 30, 30 and 70 ms away.*handover, all 20 ms away`,
+		`One Redis: latency.*\n\n.*locks/s, 30 ms away.*handover, 20 ms away`,
 		`AcquireAll.* `+trips+` round trips`,
-		`silent master.*\d ms`,
+		`with masters 1, 1, 30, 30 and 70 ms away +\| +\d+ ms`,
+		`master silent +\| +\d+ ms`,
 		`slots.* [1-9]\d+ / [1-9]\d+ bytes`)
 }
 

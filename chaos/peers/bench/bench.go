@@ -31,12 +31,12 @@
 // A relay process simulates network latency by delaying each reply and each new connection by one
 // round trip.
 //
-//	network            round trips to the  to etcd's   from the leader to the
-//	                   five masters, ms    leader, ms  other members, ms
-//	1 to 2 ms away     1, 1, 1.5, 2, 2     1           1.5, 2
-//	30 ms away         1, 1, 30, 30, 70    1           30, 70
-//	20 ms away         20, 20, 20, 20, 20  20          no delay
-//	loopback           no relay            not measured
+//	round trips to the  to etcd's     from the leader to the
+//	five masters, ms    leader, ms    other members, ms
+//	1, 1, 1.5, 2, 2     1             1.5, 2
+//	1, 1, 30, 30, 70    1             30, 70
+//	20, 20, 20, 20, 20  20            no delay
+//	loopback, no relay  not measured
 //
 // The third master to reply completes the quorum, and single-master contenders use that master.
 // etcd's leader is its nearest member, which is the best case for etcd.
@@ -63,7 +63,7 @@
 // Those clients run in a single program but share no connections.
 //
 // "redlock run": The benchmark runs echo under the command and measures the median time until its
-// output appears. Each subsequent row shows the time that one more condition adds to the row above.
+// output appears. Each subsequent row adds one condition to the row above, and shows the total time.
 //
 // "One lock, many processes": The processes compete for 2.5 s for one lock on five loopback
 // masters. Each process requests the lock again as soon as it releases it. The worst wait includes
@@ -132,17 +132,18 @@ func (b *testbed) compareContenders(ctx context.Context, out, progress io.Writer
 	columns := make([][]results, len(sections))
 	for i, s := range sections {
 		for _, c := range s.conditions {
-			fmt.Fprintf(progress, "measuring %s: %s\n", s.title, c.name)
+			what := fmt.Sprintf("%s: %s, %v", s.title, c.name, c.network)
+			fmt.Fprintln(progress, "measuring", what)
 			r, err := b.measure(ctx, c)
 			if err != nil {
-				return fmt.Errorf("%s: %s: %w", s.title, c.name, err)
+				return fmt.Errorf("%s: %w", what, err)
 			}
 			columns[i] = append(columns[i], r)
 		}
 	}
 	for _, g := range groups {
 		for i, s := range sections {
-			s.table(g, columns[i]).write(out, g.title+": "+s.title)
+			s.table(g, columns[i]).write(out, s.heading(g))
 		}
 	}
 	return nil

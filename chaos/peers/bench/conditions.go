@@ -2,6 +2,7 @@ package bench
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/quorumlock/quorumlock/internal/speed"
 )
@@ -22,24 +23,47 @@ type section struct {
 }
 
 var sections = []section{
-	{title: "throughput, 1 to 2 ms away", ratios: true, conditions: []condition{
+	{title: "throughput", ratios: true, conditions: []condition{
 		{"128 callers", zones, tightLoop(1, 128), formatThroughput},
 		{"four callers", zones, tightLoop(1, 4), formatThroughput},
 		{"one caller", zones, tightLoop(1, 1), formatThroughput},
 		{"32 clients, one caller each", zones, tightLoop(32, 1), formatThroughput},
 	}},
-	{title: "throughput, loopback without persistence", ratios: true, conditions: []condition{
+	{title: "throughput", ratios: true, conditions: []condition{
 		{"128 callers", loopback, tightLoop(1, 128), formatThroughput},
 		{"one caller", loopback, tightLoop(1, 1), formatThroughput},
 	}},
 	{title: "latency in round trips", conditions: []condition{
-		{"acquire at 200 locks/s, 30 ms away, p50 / p99", regions, arrivals(200), formatPercentiles},
-		{"handover, 20 ms away", remote, handOvers(100), formatMedian},
+		{"p50 / p99 of acquire at 200 locks/s", regions, arrivals(200), formatPercentiles},
+		{"handover", remote, handOvers(100), formatMedian},
 	}},
 }
 
 // results maps each contender that ran to its samples, ordered by round.
 type results map[*contender][]float64
+
+// hasOneNetwork reports whether all conditions share a network. The title then names that network.
+// Otherwise each column names its own.
+func (s section) hasOneNetwork() bool {
+	return !slices.ContainsFunc(s.conditions, func(c condition) bool { return c.network != s.conditions[0].network })
+}
+
+// heading returns the title of g's table.
+func (s section) heading(g group) string {
+	title := g.title + ": " + s.title
+	if s.hasOneNetwork() {
+		title += ", " + g.distance(s.conditions[0].network)
+	}
+	return title
+}
+
+// distance describes n as g's contenders see it.
+func (g group) distance(n network) string {
+	if g.ours == onOne && !n.direct {
+		return fmt.Sprintf("%g ms away", n.quorumMS())
+	}
+	return n.String()
+}
 
 // table returns a row for each member of g that ran. columns holds the results of each condition.
 func (s section) table(g group, columns []results) table {
@@ -48,7 +72,11 @@ func (s section) table(g group, columns []results) table {
 		header[0] = "pairs/s (quorumlock : peer)"
 	}
 	for _, of := range s.conditions {
-		header = append(header, of.name)
+		name := of.name
+		if !s.hasOneNetwork() {
+			name += ", " + g.distance(of.network)
+		}
+		header = append(header, name)
 	}
 	t := table{header}
 	for _, c := range g.members() {

@@ -40,7 +40,7 @@ func (b *testbed) manyNames(ctx context.Context) (table, error) {
 	}
 	trip := remote.quorumMS()
 	return table{{
-		fmt.Sprintf("`AcquireAll` of %d free names / `Extend` / `Release`, %.0f ms away", len(names), trip),
+		fmt.Sprintf("`AcquireAll` of %d free names / `Extend` / `Release`, masters %v", len(names), remote),
 		fmt.Sprintf("%.1f / %.1f / %.1f round trips", took[0]/trip, took[1]/trip, took[2]/trip),
 	}}, nil
 }
@@ -61,11 +61,10 @@ func (b *testbed) commandStart(ctx context.Context) (table, error) {
 		return nil, err
 	}
 	withSilent, err := b.medianStart(ctx, regions)
-	trip := regions.quorumMS()
 	return table{
 		{name + ", without delay", fmt.Sprintf("%.0f ms", near)},
-		{fmt.Sprintf("… with the quorum %.0f ms away", trip), fmt.Sprintf("%+.1f round trips", (far-near)/trip)},
-		{"… and with one silent master", fmt.Sprintf("%+.0f ms", withSilent-far)},
+		{fmt.Sprintf("… with masters %v", regions), fmt.Sprintf("%.0f ms", far)},
+		{"… and with the farthest master silent", fmt.Sprintf("%.0f ms", withSilent)},
 	}, errors.Join(err, silent.Resume(ctx))
 }
 

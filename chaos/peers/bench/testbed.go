@@ -2,6 +2,7 @@ package bench
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
@@ -29,6 +30,19 @@ const (
 )
 
 func (n network) quorumMS() float64 { return n.masters[middle] }
+
+// String gives the delay of every master, because some contenders wait for a quorum, and others for
+// the slowest master.
+func (n network) String() string {
+	switch m := n.masters; {
+	case n.direct:
+		return "loopback without persistence"
+	case m[0] == m[fleetSize-1]:
+		return fmt.Sprintf("all %g ms away", m[0])
+	default:
+		return fmt.Sprintf("%g, %g, %g, %g and %g ms away", m[0], m[1], m[2], m[3], m[4])
+	}
+}
 
 // endpoints are the addresses that clients connect to.
 type endpoints struct {
