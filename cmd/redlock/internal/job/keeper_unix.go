@@ -222,7 +222,7 @@ func (k *keeper) reportLeftovers() {
 }
 
 // terminateCommand implements [Job].TerminateCommand. It leaves the signal count unchanged, because
-// the other processes continue, so their output is not truncated; see WatchSignals.
+// redlock write would otherwise refuse the complete output of a task; see WatchSignals.
 func (k *keeper) terminateCommand() {
 	if k.exited || kill(k.pid, syscall.SIGTERM) == syscall.EPERM {
 		k.signal(syscall.SIGTERM)
