@@ -3,7 +3,6 @@ package redlock_test
 import (
 	"errors"
 	"log/slog"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -70,7 +69,10 @@ func TestClientLogsEachDangerUnlessItsTraceHasTheCallback(t *testing.T) {
 		}
 
 		t.Run(name+"/no trace", func(t *testing.T) {
-			assert.Regexp(t, danger.want, strings.Join(logOf(t), "\n"))
+			lines := logOf(t)
+
+			require.Len(t, lines, 1)
+			assert.Regexp(t, danger.want, lines[0])
 		})
 		t.Run(name+"/a trace for other events", func(t *testing.T) {
 			lines := logOf(t, redlock.WithTrace(&redlock.Trace{Lost: func(string, error) {}}))

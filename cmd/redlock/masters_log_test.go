@@ -35,6 +35,7 @@ func TestSubcommandsDoNotPrintTheLibrarysLog(t *testing.T) {
 		{"run", "--key=k", "--wait=0", "true"},
 		{"status", "k"},
 		{"list"},
+		{"bench", "--count=1", "--clients=1", longTTL},
 		{"doctor", "--key=k"},
 		{"revoke", "k", "--all", "--wait=0"},
 	}

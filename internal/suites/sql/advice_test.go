@@ -3,6 +3,8 @@ package sql_test
 import (
 	"context"
 	"database/sql"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorumlock/quorumlock/internal/postgres"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
@@ -355,4 +358,20 @@ func TestRetryAfterASerializationFailureCommitsOnce(t *testing.T) {
 	stock, err := s.read(ctx, s.db)
 	require.NoError(t, err)
 	assert.Equal(t, initialStock+1, stock)
+}
+
+// The foreign key is deferred, so the statement succeeds, and only its commit fails.
+func TestDocumentedPsqlOptionsReportAFailedCommit(t *testing.T) {
+	documented := testenv.ReadPage(t, "../../../docs/guide/command.md").Find("`psql (--single-transaction.*?) -c ")
+	dsn := postgresDSN(t)
+	mustExec(t, openDB(t, "postgres", dsn), `CREATE TABLE customer (id INT PRIMARY KEY)`,
+		`CREATE TABLE invoice (customer INT REFERENCES customer DEFERRABLE INITIALLY DEFERRED)`)
+	programs, err := postgres.Programs()
+	require.NoError(t, err)
+	args := append(strings.Fields(documented), "--no-psqlrc", "-c", "INSERT INTO invoice VALUES (1)", dsn)
+
+	out, err := exec.CommandContext(testenv.Bounded(t), filepath.Join(programs, "psql"), args...).CombinedOutput()
+
+	assert.Contains(t, string(out), "invoice_customer_fkey")
+	assert.Error(t, err, "psql must not exit with status 0")
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -157,6 +158,22 @@ func TestGuardRefusesAStaleHolderOnlyInTheSameTokenTable(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestDocumentedPrivilegesSufficeForAQualifiedTokenTable(t *testing.T) {
+	page := testenv.ReadPage(t, "../../../docs/operate/token-table.md")
+	qualified := page.Find(`PostgresTable\("(.*?)"\)`)
+	schema, _, _ := strings.Cut(qualified, ".")
+	ctx, dsn, table := testenv.Bounded(t), postgresDSN(t), fence.PostgresTable(qualified)
+	admin := openDB(t, "postgres", dsn)
+	mustExec(t, admin, createOffer, `CREATE ROLE app LOGIN; GRANT ALL ON offer TO app`,
+		`CREATE SCHEMA `+schema, table.CreateStatement(), strings.Replace(page.Code("GRANT "), "lock_tokens", qualified, 1))
+	app := pricer{openDB(t, "postgres", dsn+" user=app"), table, holderToken}
+	require.ErrorContains(t, app.write(ctx, 101), "permission denied for schema")
+
+	mustExec(t, admin, `GRANT USAGE ON SCHEMA `+schema+` TO app`)
+
+	assert.NoError(t, app.write(ctx, 101))
 }
 
 func TestDocumentedQueryFindsTheSchemaOfTheTokenTable(t *testing.T) {
