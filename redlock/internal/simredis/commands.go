@@ -102,8 +102,8 @@ func (s *Server) command(words []string) any {
 		now := s.now()
 		return []any{strconv.FormatInt(now.Unix(), 10), strconv.Itoa(now.Nanosecond() / 1000)}
 	case "INFO":
-		return fmt.Sprintf("# Server\r\nredis_version:7.0.0\r\nrun_id:%s\r\nuptime_in_seconds:%d\r\nrole:master\r\n",
-			s.runID, s.now().Unix()-s.started.Unix())
+		return fmt.Sprintf("# Server\r\nredis_version:7.0.0\r\nredis_mode:standalone\r\n"+
+			"run_id:%s\r\nuptime_in_seconds:%d\r\nrole:master\r\n", s.runID, s.now().Unix()-s.started.Unix())
 	default:
 		return fmt.Errorf("ERR unknown command '%s'", name)
 	}

@@ -111,7 +111,8 @@ func (b *backend) hook() server.Hook {
 			return false
 		}
 		const replication = "# Replication\r\nrole:master\r\n"
-		identity := fmt.Sprintf("# Server\r\nrun_id:%s\r\nuptime_in_seconds:%d\r\n", runID, b.clock.uptimeSeconds())
+		identity := fmt.Sprintf("# Server\r\nredis_mode:standalone\r\nrun_id:%s\r\nuptime_in_seconds:%d\r\n",
+			runID, b.clock.uptimeSeconds())
 		switch strings.ToLower(strings.Join(args, " ")) { // miniredis lacks these sections
 		case "":
 			peer.WriteBulk(identity + replication)
