@@ -26,7 +26,7 @@ var unusableInPlans = map[string]string{
 }
 
 // checkCoverage asserts that the plans of a search have exercised every checker, hit every step
-// with a fault, and used every exported call and option.
+// with a fault, used every exported call and option, and combined several locks in a script call.
 func checkCoverage(t *testing.T, covered verify.Coverage) {
 	for _, c := range verify.Checkers() {
 		t.Logf("%8d cases: %s", covered.Checks[c], c.Name)
@@ -41,6 +41,8 @@ func checkCoverage(t *testing.T, covered verify.Coverage) {
 			assert.NotZero(t, covered.API[name], "no plan has used %s; add it to packages plan and verify", name)
 		}
 	}
+	t.Logf("%8d script calls for several locks", covered.Batches)
+	assert.NotZero(t, covered.Batches, "no master got a batch of several locks; simredis must report that it is standalone")
 }
 
 // exportedCalls returns the functions of package redlock, and the methods of its clients and locks.

@@ -53,7 +53,7 @@ func (w *worker) extendOutsidePool(batch []Call) {
 	withNewConnection(w.ctx, w.lender(), w.timeout, func(conn *redis.Conn) {
 		w.detour = conn
 		defer func() { w.detour = nil }()
-		w.run(splitByCost(extensions), true) // a restarted master has not cached the script
+		w.run(w.split(extensions), 1) // a restarted master has not cached the script
 	})
 	adoptSuccesses(batch, extensions)
 }

@@ -265,15 +265,23 @@ func withFixture(t *testing.T, configure func(*redis.Options), test func(*fixtur
 		f.client = redis.NewClient(o)
 		defer f.client.Close()
 		f.master = NewRedis(f.client, 1)
+		f.master.inspection.standalone.Store(true) // so that a test's first batch is combined too
 
 		test(f)
 	})
 }
 
-// withPlainAndWrappedClient runs a test twice. A plain go-redis client gets whole batches on one
-// connection, whereas a wrapped client gets one script call for each request.
+// withPlainAndWrappedClient runs a test for each way of sending a batch. A plain go-redis client gets
+// whole batches on one connection, unless the server's mode is unknown. In that case, and for a
+// wrapped client, each request has its own script call.
 func withPlainAndWrappedClient(t *testing.T, test func(*fixture)) {
 	t.Run("plain", func(t *testing.T) { withFixture(t, defaultOptions, test) })
+	t.Run("plain, mode unknown", func(t *testing.T) {
+		withFixture(t, defaultOptions, func(f *fixture) {
+			f.forgetMode()
+			test(f)
+		})
+	})
 	t.Run("wrapped", func(t *testing.T) {
 		withFixture(t, defaultOptions, func(f *fixture) {
 			f.master = NewRedis(struct{ redis.UniversalClient }{f.client}, 1)
@@ -281,6 +289,9 @@ func withPlainAndWrappedClient(t *testing.T, test func(*fixture)) {
 		})
 	})
 }
+
+// forgetMode leaves the fixture's master as in a new client, which has not yet read any INFO.
+func (f *fixture) forgetMode() { f.master = NewRedis(f.client, 1) }
 
 // pausePool makes as many dials fail as the pool has connections. go-redis then stops dialing for a
 // while, although the server is reachable again.

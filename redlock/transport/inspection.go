@@ -53,6 +53,9 @@ type inspection struct {
 	// batch sends the source instead of the hash.
 	lacksScript atomic.Bool
 
+	// standalone is the mode of the connection that was identified last. It is false until then.
+	standalone atomic.Bool
+
 	// runID is the hash that [Redis.RunIDHash] returns.
 	runID atomic.Uint32
 }

@@ -14,12 +14,12 @@ func suggestsLegacyRights(r *Request, err error) bool {
 // runWithoutWaiters retries the single call in part after it was denied access to the wait list.
 // The retry passes the counter key in place of the list, so the script finds no tickets and wakes
 // no clients.
-func (w *worker) runWithoutWaiters(part []Call, text bool) {
+func (w *worker) runWithoutWaiters(part []Call, sources int) {
 	call := &part[0]
 	original, changed := call.Request, *call.Request // the other masters still use the original
 	changed.waitersKey = CounterKey(call.Name)
 	call.Request = &changed
 	changed.boxed.secondKey = changed.waitersKey
-	w.run(splitByCall(part), text)
+	w.run(splitByCall(part), sources)
 	call.Request = original
 }

@@ -59,16 +59,6 @@ func TestReplyNamesTheServerThatHasAnswered(t *testing.T) {
 	})
 }
 
-func TestBatchIsOneScriptCall(t *testing.T) {
-	withFixture(t, defaultOptions, func(f *fixture) {
-		f.addMixedCalls()
-
-		f.sendAndCheck()
-
-		assert.Equal(f, 1, f.link.Traffic().Scripts)
-	})
-}
-
 func TestDistantServerGetsOverlappingBatches(t *testing.T) {
 	const trip, requests = 8 * time.Millisecond, 200
 	withFixture(t, func(o *redis.Options) { o.PoolSize = 100 }, func(f *fixture) {

@@ -18,6 +18,9 @@ type Coverage struct {
 	Checks map[*Checker]int  // how often each guarantee was checked
 	Steps  map[plan.Step]int // how many aimed faults each step has triggered
 	API    map[string]int    // the uses of package redlock's functions, such as "WithTTL" or "Client.Do"
+
+	// Batches counts the observed script calls that had requests for several locks.
+	Batches int
 }
 
 // Add adds the counts of other to c.
@@ -25,6 +28,7 @@ func (c *Coverage) Add(other Coverage) {
 	c.Checks = addCounts(c.Checks, other.Checks)
 	c.Steps = addCounts(c.Steps, other.Steps)
 	c.API = addCounts(c.API, other.API)
+	c.Batches += other.Batches
 }
 
 // addCounts adds counts to sums, which may be nil, and returns the result.
@@ -44,6 +48,7 @@ type coverageCounter struct {
 	checks    map[*Checker]int
 	steps     map[plan.Step]int
 	functions map[uintptr]int // by address, because looking up a name at each use would be slow
+	batches   int
 }
 
 func newCoverageCounter() *coverageCounter {
@@ -62,6 +67,13 @@ func (c *coverageCounter) countStep(s plan.Step) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.steps[s]++
+}
+
+// countBatch notes that a script call had requests for several locks.
+func (c *coverageCounter) countBatch() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.batches++
 }
 
 // countUse notes that the plan uses these functions or methods of package redlock.
@@ -89,7 +101,7 @@ func (c *coverageCounter) total() Coverage {
 	for address, n := range c.functions {
 		api[functionName(address)] += n
 	}
-	return Coverage{Checks: maps.Clone(c.checks), Steps: maps.Clone(c.steps), API: api}
+	return Coverage{Checks: maps.Clone(c.checks), Steps: maps.Clone(c.steps), API: api, Batches: c.batches}
 }
 
 // functionName returns the name of a function in package redlock. For example, it returns

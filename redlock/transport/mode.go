@@ -1,0 +1,37 @@
+package transport
+
+import (
+	"cmp"
+	"errors"
+)
+
+// A proxy that shards sends a script to the server of its first key, and ignores the other keys. If
+// one script call had several locks, a lock could land on another lock's server, and so have two
+// holders. A worker therefore combines requests only if the server has reported that it is
+// standalone. A server that refuses INFO cannot be told from such a proxy.
+
+// errCombined is the reply to a request that was combined with others before the connection's INFO
+// contradicted the master's last known mode. The script may have run on the wrong server.
+var errCombined = errors.New("it no longer reports that it is a standalone server, so its reply does not count")
+
+// isStandalone reports whether an INFO reply comes from a server that stores all keys itself.
+func isStandalone(info string) bool {
+	return cmp.Or(infoField(info, "redis_mode"), infoField(info, "server_mode")) == "standalone"
+}
+
+// mayCombine reports whether one script call may carry several requests. A connection's first batch
+// travels with its INFO, and the detour sends none, so both rely on the master's last known mode.
+func (w *worker) mayCombine() bool {
+	if w.conn != nil && w.conn.identified {
+		return w.conn.standalone
+	}
+	return w.inspection.standalone.Load()
+}
+
+// split divides a batch into parts, one for each script call.
+func (w *worker) split(batch []Call) [][]Call {
+	if w.mayCombine() {
+		return splitByCost(batch)
+	}
+	return splitByCall(batch)
+}

@@ -1,0 +1,170 @@
+package transport
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+
+	"github.com/quorumlock/quorumlock/redlock/internal/simredis"
+)
+
+// These tests count the script calls that reach one server. Package redlock tests the locks behind a
+// proxy that shards.
+
+// mixedCalls is the number of requests that fixture.addMixedCalls adds.
+const mixedCalls = 5
+
+var refusesInfo = infoHook{err: scriptError("NOPERM no info")}
+
+// scriptCallsOfBatch sends requests for several locks, and returns how many scripts the server ran.
+func (f *fixture) scriptCallsOfBatch() int {
+	f.Helper()
+	before := f.link.Traffic().Scripts
+	f.addMixedCalls()
+	f.sendAndCheck()
+	return f.link.Traffic().Scripts - before
+}
+
+// sourcesDuring returns how many copies of the script's source reach the server during send.
+func (f *fixture) sourcesDuring(send func()) (copies int) {
+	f.server.Tap(func(_ *simredis.Link, words []string, ran bool) {
+		if ran && words[0] == "eval" && strings.Contains(words[1], script) {
+			copies++
+		}
+	})
+	send()
+	f.server.Tap(nil)
+	return copies
+}
+
+func TestBatchIsOneScriptCallOnceTheServerHasReportedItsMode(t *testing.T) {
+	tests := map[string]func(*redis.Options){
+		"kept connection": defaultOptions,
+
+		// The worker may not keep the only connection, so each batch is a connection's first.
+		"pool of one": func(o *redis.Options) { o.PoolSize = 1 },
+	}
+	for name, configure := range tests {
+		t.Run(name, func(t *testing.T) {
+			withFixture(t, configure, func(f *fixture) {
+				f.forgetMode()
+
+				assert.Equal(f, mixedCalls, f.scriptCallsOfBatch(), "while the mode is unknown")
+				assert.Equal(f, 1, f.scriptCallsOfBatch(), "afterward")
+
+				time.Sleep(2 * keepTime)
+				f.restartServer()
+
+				assert.Equal(f, 1, f.scriptCallsOfBatch(), "on a new connection, after a restart")
+			})
+		})
+	}
+}
+
+func TestBatchIsOneScriptCallOnlyForAStandaloneServer(t *testing.T) {
+	tests := []struct {
+		name string
+		info infoHook
+		want int
+	}{
+		{name: "Redis", info: infoHook{text: "# Server\r\nredis_mode:standalone\r\n"}, want: 1},
+		{name: "Valkey", info: infoHook{text: "# Server\r\nserver_mode:standalone\r\n"}, want: 1},
+		{name: "Redis cluster", info: infoHook{text: "# Server\r\nredis_mode:cluster\r\n"}, want: mixedCalls},
+		{name: "Valkey cluster", info: infoHook{text: "# Server\r\nserver_mode:cluster\r\n"}, want: mixedCalls},
+		{name: "only a run_id", info: infoHook{text: "# Server\r\nrun_id:1\r\n"}, want: mixedCalls},
+		{name: "INFO is refused", info: refusesInfo, want: mixedCalls},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			withFixture(t, defaultOptions, func(f *fixture) {
+				f.client.AddHook(tt.info)
+				f.warmUp()
+
+				assert.Equal(f, tt.want, f.scriptCallsOfBatch(), "on the same connection")
+
+				time.Sleep(2 * keepTime)
+
+				assert.Equal(f, tt.want, f.scriptCallsOfBatch(), "on a newly borrowed connection")
+			})
+		})
+	}
+}
+
+// While an address is being moved, one lane may reach a proxy and another the former server.
+func TestBatchFollowsItsOwnConnectionRatherThanTheLastKnownMode(t *testing.T) {
+	withFixture(t, defaultOptions, func(f *fixture) {
+		f.client.AddHook(refusesInfo)
+		f.warmUp()
+
+		f.master.inspection.standalone.Store(true) // as another lane's connection would
+
+		assert.Equal(f, mixedCalls, f.scriptCallsOfBatch())
+	})
+}
+
+func TestDetourCombinesExtensionsOnlyForAStandaloneServer(t *testing.T) {
+	tests := []struct {
+		name    string
+		prepare func(*fixture)
+		want    int
+	}{
+		{name: "standalone", prepare: (*fixture).warmUp, want: 1},
+		{name: "mode unknown", prepare: (*fixture).forgetMode, want: 2},
+		{name: "INFO is refused", want: 2, prepare: func(f *fixture) {
+			f.client.AddHook(refusesInfo)
+			f.warmUp()
+		}},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			withFixture(t, defaultOptions, func(f *fixture) {
+				tt.prepare(f)
+				time.Sleep(2 * keepTime) // the worker returns its connection
+				f.restartServer()
+				f.client.Ping(f.Context()) // removes that broken connection from the pool
+				f.pausePool()
+				before := f.link.Traffic().Scripts
+				f.addExtension("a")
+				f.addExtension("b")
+
+				sources := f.sourcesDuring(f.sendAndCheck)
+
+				assert.Equal(f, tt.want, f.link.Traffic().Scripts-before, "script calls")
+				assert.Equal(f, 1, sources, "copies of the source")
+			})
+		})
+	}
+}
+
+// A copy for each request would be megabytes, and could take longer than a short TTL's timeout.
+func TestBatchSendsTheScriptsSourceOnce(t *testing.T) {
+	clients := map[string]func(*fixture){
+		"plain":           func(*fixture) {},
+		"mode unknown":    (*fixture).forgetMode,
+		"INFO is refused": func(f *fixture) { f.forgetMode(); f.client.AddHook(refusesInfo) },
+		"wrapped":         func(f *fixture) { f.master = NewRedis(struct{ redis.UniversalClient }{f.client}, 1) },
+	}
+	moments := map[string]func(*fixture){
+		"at startup":              func(*fixture) {},
+		"after the startup check": func(f *fixture) { f.master.inspection.lacksScript.Store(true) },
+		"after a restart":         func(f *fixture) { f.warmUp(); f.restartServer() },
+	}
+	for client, setUp := range clients {
+		for moment, reach := range moments {
+			t.Run(client+", "+moment, func(t *testing.T) {
+				withFixture(t, defaultOptions, func(f *fixture) {
+					setUp(f)
+					reach(f)
+					for len(f.batch) < maxBatch/2 {
+						f.addMixedCalls()
+					}
+
+					assert.Equal(f, 1, f.sourcesDuring(f.sendAndCheck), "copies of the source")
+				})
+			})
+		}
+	}
+}
