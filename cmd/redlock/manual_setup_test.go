@@ -173,11 +173,13 @@ func newDocumentedServer(t *testing.T) *documentedServer {
 	return &documentedServer{t: t, addr: addr, folder: t.TempDir(), admin: admin}
 }
 
+func (s *documentedServer) configFile() string { return filepath.Join(s.folder, "server.conf") }
+
 // start starts the server with a configuration, and waits until it is ready. It watches the log, because a reply
 // on the port could come from another process.
 func (s *documentedServer) start(config string, flags ...string) {
 	s.t.Helper()
-	file := filepath.Join(s.folder, "server.conf")
+	file := s.configFile()
 	log := filepath.Join(s.t.TempDir(), "log")
 	require.NoError(s.t, os.WriteFile(file, []byte(strings.ReplaceAll(config, "/var/lib/redis", s.folder)), 0o600))
 	host, port, _ := net.SplitHostPort(s.addr)
