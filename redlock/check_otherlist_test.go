@@ -97,6 +97,36 @@ func TestCheckReportsOnlyIncompatibleMasterLists(t *testing.T) {
 	}
 }
 
+// A restart can make the same masters at other addresses look like other masters. It cannot explain
+// a list whose size is incompatible.
+func TestCheckNamesARestartAsACauseOnlyIfAMasterSeemsMissing(t *testing.T) {
+	c := startMasters(t, 4)
+	tests := map[string]struct {
+		holder       string
+		holderQuorum int
+		wantRestart  bool
+	}{
+		"another master": {holder: "ABD", holderQuorum: 2, wantRestart: true},
+		"another size":   {holder: "A", holderQuorum: 1, wantRestart: false},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			c := c.forTest(t)
+			mustAcquire(t, c.connectToList(test.holder, test.holderQuorum).Client, name)
+			eventually(t, "all the holder's masters have the key", func() bool {
+				return c.held(name) == len(test.holder)
+			})
+
+			health, err := c.connectToList("ABC", 2).CheckLocks(bounded(t), name)
+
+			require.NoError(t, err)
+			require.Equal(t, []redlock.FindingCode{redlock.FindingOtherList}, findingCodes(health.Findings))
+			message := health.Findings[0].Error()
+			assert.Equal(t, test.wantRestart, strings.Contains(message, "restart"), message)
+		})
+	}
+}
+
 // A key from version 0.1 does not identify its client's masters. It may just be left over from a
 // failed attempt, so only an extension proves that it has a holder.
 func TestHolderReportsAKeyWithoutStampOnlyIfItIsExtended(t *testing.T) {

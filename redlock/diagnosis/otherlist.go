@@ -95,7 +95,10 @@ func (l *List) checkHolding(quorum int, v view, h, before *holding) *Finding {
 	case stamped && !l.fits(quorum, other, other.masters):
 		return l.otherList(quorum, h.key, h.value, "")
 	case stamped && !l.fits(quorum, other, other.masters-1) && l.lacksServerOf(other, v, h):
-		return l.otherList(quorum, h.key, h.value, ", some of which are not in this list")
+		f := l.otherList(quorum, h.key, h.value, ", some of which are not in this list")
+		f.Err = fmt.Errorf("%w; but if they only name the same masters differently, a master's restart "+
+			"can cause this error, so spell the addresses alike", f.Err)
+		return f
 	case before != nil && h.isStray(v, quorum) && h.extendedSince(before):
 		err := fmt.Errorf("%s is extending lock %q, although its key is missing from a quorum of these masters: "+
 			"it uses different masters or a different quorum, or masters have lost data; %s",
