@@ -83,6 +83,88 @@ func TestHooksMayPrefixKeysAndKeepCommands(t *testing.T) {
 	})
 }
 
+// The running instance has a plain SET NX lock, whose call passes the tenant to the hook.
+func TestAcquireExcludesARunningInstanceOnlyWithTheTenantInTheName(t *testing.T) {
+	recipe := testenv.ReadPage(t, "../docs/guide/go-recipes.md").Section("A prefix for keys")
+	nameWithTenant := recipe.Code("acme:")
+	tenant, name, _ := strings.Cut(nameWithTenant, ":")
+
+	forEachKindOfClient(t, func(t *testing.T, c *cluster, newRedis redisClientFactory) {
+		ctx := context.WithValue(bounded(t), tenantKey{}, tenant)
+		options := redis.Options{Addr: c.addrs()[0]}
+		running, hooked := open(t, options), newRedis(options)
+		running.AddHook(new(tenantHook))
+		hooked.AddHook(new(tenantHook))
+		require.NoError(t, running.Do(ctx, "set", name, "holder", "nx", "ex", 3600).Err())
+
+		_, errWithHook := newClient(t, list(hooked)).TryAcquire(ctx, name)
+		_, errWithName := newClient(t, list(newRedis(options))).TryAcquire(ctx, nameWithTenant)
+
+		assert.NoError(t, errWithHook, "the hook misses the tenant, so the lock gets a second holder")
+		assert.ErrorIs(t, errWithName, redlock.ErrHeld)
+	})
+}
+
+func TestHooksGetTheContextOfCheckButNotOfALockCall(t *testing.T) {
+	forEachKindOfClient(t, func(t *testing.T, c *cluster, newRedis redisClientFactory) {
+		ctx := context.WithValue(bounded(t), tenantKey{}, "acme")
+		hook, master := new(tenantHook), newRedis(redis.Options{Addr: c.addrs()[0]})
+		master.AddHook(hook)
+		client := newClient(t, list(master))
+
+		l := mustTryAcquire(t, ctx, client, "lock")
+		require.NoError(t, l.Extend(ctx))
+		require.NoError(t, l.Release(ctx))
+		assert.False(t, hook.sawTenant.Load(), "after the lock calls")
+
+		_, err := client.Check(ctx)
+		require.NoError(t, err)
+		assert.True(t, hook.sawTenant.Load(), "after Check")
+	})
+}
+
+type tenantKey struct{}
+
+// A tenantHook puts the context's tenant, if there is one, before the keys of SET and of scripts.
+type tenantHook struct {
+	idleHook
+	sawTenant atomic.Bool
+}
+
+func (h *tenantHook) add(ctx context.Context, cmds ...redis.Cmder) {
+	tenant, ok := ctx.Value(tenantKey{}).(string)
+	if !ok {
+		return
+	}
+	h.sawTenant.Store(true)
+	for _, cmd := range cmds {
+		var keys []any
+		switch cmd.Name() {
+		case "eval", "evalsha":
+			keys = keysOfScriptCall(cmd)
+		case "set":
+			keys = cmd.Args()[1:2]
+		}
+		for i, key := range keys {
+			keys[i] = tenant + ":" + key.(string)
+		}
+	}
+}
+
+func (h *tenantHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		h.add(ctx, cmd)
+		return next(ctx, cmd)
+	}
+}
+
+func (h *tenantHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		h.add(ctx, cmds...)
+		return next(ctx, cmds)
+	}
+}
+
 // The ACL allows only keys with the prefix, so the server refuses any key that bypasses the hook.
 func TestHooksMayPrefixTheKeysOfChecksRevocationsAndStrictMode(t *testing.T) {
 	testenv.RedisServer(t)

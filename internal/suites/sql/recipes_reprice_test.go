@@ -104,6 +104,29 @@ func TestRepricePassesExploreOnlyWithBothGuards(t *testing.T) {
 	}
 }
 
+// The lease expires during the quote, and the next holder stores its price. The canceled context
+// stops the second transaction before the guard can refuse it.
+func TestRepriceReturnsErrExpiredAfterAPause(t *testing.T) {
+	ctx, locks := testenv.Bounded(t), redlocktest.New(t)
+	db, _ := newRecipeSchema(t, postgresDSN(t), "pause")
+	mustExec(t, db, createOffer)
+	raiseBy10 := func(_ context.Context, price int) (int, error) { return price + 10, nil }
+	pausedQuote := func(lockCtx context.Context, price int) (int, error) {
+		locks.Expire("lock:item:mug")
+		<-lockCtx.Done()
+		require.NoError(t, reprice(ctx, locks.NewClient(), db, "mug", raiseBy10))
+		return price + 1, nil
+	}
+
+	err := reprice(ctx, locks.Client, db, "mug", pausedQuote)
+
+	assert.ErrorIs(t, err, redlock.ErrExpired)
+	assert.NotErrorIs(t, err, fence.ErrStale)
+	var price int
+	require.NoError(t, db.QueryRow(readPrice).Scan(&price))
+	assert.Equal(t, 110, price)
+}
+
 // A pricer is a lock holder, with the database and the token table that it reaches.
 type pricer struct {
 	db    *sql.DB
