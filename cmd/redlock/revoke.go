@@ -214,7 +214,8 @@ func (r *revoker) choose(status redlock.Status) ([]redlock.Holder, error) {
 	switch {
 	case foreign >= 0:
 		err := fmt.Errorf("the key for lock %q contains %v; the program that wrote it would not notice a revocation\n"+
-			"  -> stop that program, and only then delete the key; or give your lock a different name",
+			"  -> stop that program, and only then delete the key, or move its data to another key if you need it; "+
+			"or give your lock a different name",
 			status.Name, matching[foreign])
 		return nil, exitError{exitForeign, err}
 	case len(holders) == 0 && len(matching) > 0:
