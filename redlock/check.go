@@ -20,6 +20,9 @@ import (
 //
 // The error matches [ErrUnfit] if a master must not be used, or [ErrNoQuorum] if too few masters
 // are available. It wraps a [Finding] for each reason.
+//
+// Keep Check out of readiness and liveness probes. By default, it waits 2 s for an unresponsive
+// master, so one such master would time out the probe on every instance while locking still works.
 func (c *Client) Check(ctx context.Context) (Health, error) { return c.CheckLocks(ctx) }
 
 // CheckLocks is like [Client.Check], but also inspects the keys of the named locks, without

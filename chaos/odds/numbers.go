@@ -31,7 +31,7 @@ type Numbers struct {
 	Pause, ClockStep, Restart, Outage, DownAfter, Fsync time.Duration
 
 	Seed    uint64
-	PerYear [faultCount]float64 // fault frequencies, per master or client
+	PerYear [faultCount]float64 // fault frequencies: per master, per client, or in total for a fault of all masters
 
 	// These record which inputs the user gave, because an explicit 0 differs from no value.
 	hasCost      bool
