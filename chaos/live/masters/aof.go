@@ -68,16 +68,21 @@ func (a *aof) sync() error {
 	return f.Sync()
 }
 
-// syncAll is like sync but first waits for all acknowledged writes to reach the file. With
-// appendfsync everysec, the server postpones writing while an fsync is in progress.
+// postponedBytes returns the size of the acknowledged writes that are not in the file yet. With
+// appendfsync everysec, the server postpones writing for up to 2 s while an fsync is in progress.
+func postponedBytes(ctx context.Context, client *redis.Client) (int, error) {
+	return infoNumber(ctx, client, "persistence", "aof_buffer_length")
+}
+
+// syncAll is like sync but first waits for the postponed writes to reach the file.
 func (a *aof) syncAll(ctx context.Context, client *redis.Client) error {
-	var delayed int
+	var postponed int
 	var err error
 	if waitErr := await.Until(ctx, 5*time.Millisecond, func() bool {
-		delayed, err = infoNumber(ctx, client, "persistence", "aof_buffer_length")
-		return err != nil || delayed == 0
+		postponed, err = postponedBytes(ctx, client)
+		return err != nil || postponed == 0
 	}); waitErr != nil {
-		return fmt.Errorf("%d bytes are not in the append-only file yet: %w", delayed, waitErr)
+		return fmt.Errorf("%d bytes are not in the append-only file yet: %w", postponed, waitErr)
 	}
 	return errors.Join(err, a.sync())
 }

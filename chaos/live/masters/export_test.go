@@ -44,6 +44,9 @@ func (m *Master) WithoutClockLibrary() {
 	m.server().group.ClockLibrary, m.server().clockErr = "", nil
 }
 
+// Preload makes later starts of the server load this library instead of the clock library.
+func (m *Master) Preload(library string) { m.server().group.ClockLibrary = library }
+
 // StartRival starts another server on the master's port.
 func (m *Master) StartRival(ctx context.Context, name string) error {
 	s := m.server()

@@ -3,6 +3,8 @@
 package masters_test
 
 import (
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -72,6 +74,31 @@ func TestPowerLossLosesWritesSinceTheLastFsyncOnEachKind(t *testing.T) {
 		assertReply(t, m, "0", "EXISTS", "new")
 		assertEmulated(t, true, proof)
 	})
+}
+
+// While an fsync runs, the server acknowledges a write but keeps it in a buffer, so the append-only
+// file has nothing to truncate.
+func TestPowerLossLosesAWriteThatASlowFsyncPostponed(t *testing.T) {
+	masterstest.NeedClock(t, masters.Process) // shows that the server loads a preloaded library
+	library := filepath.Join(t.TempDir(), "stalled_fsync.so")
+	out, err := exec.Command(testenv.Compiler(t), "-shared", "-fPIC", "-o", library, "testdata/stalled_fsync.c").CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	m := masterstest.Start(t, masters.Config{Kind: masters.Process, N: 1, Dir: t.TempDir(), Persistence: masters.AOFEverysec})[0]
+	m.Preload(library)
+	require.NoError(t, m.Kill(testenv.Bounded(t)))
+	require.NoError(t, m.Restart(testenv.Bounded(t)))
+
+	do(t, m, "SET", "old", "1")
+	require.NoError(t, m.SyncAOF())
+	testenv.Eventually(t, "the server has started an fsync", func() bool {
+		return strings.Contains(do(t, m, "INFO", "persistence"), "aof_pending_bio_fsync:1\r")
+	})
+	do(t, m, "SET", "new", "1")
+
+	mustInject(t, m.PowerLoss)
+
+	assertReply(t, m, "1", "EXISTS", "old")
+	assertReply(t, m, "0", "EXISTS", "new")
 }
 
 func TestPowerLossWithoutRecentWritesHasNoEffectOnEachKind(t *testing.T) {
