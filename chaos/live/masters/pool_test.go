@@ -125,6 +125,7 @@ func TestPowerLossAfterReturnKeepsOldKeysDeletedOnEachKind(t *testing.T) {
 		p := masterstest.NewPool(t, c.Kind)
 		all := mustTake(t, p, 1, masters.AOFEverysec)
 		do(t, all[0], "SET", "of-the-previous-run", "1")
+		require.NoError(t, all[0].SyncAOF()) // or the power loss would drop this key too
 		require.NoError(t, p.Return(all))
 		m := mustTake(t, p, 1, masters.AOFEverysec)[0]
 		do(t, m, "SET", "lock", "1") // PowerLoss fails unless there is an unsynced write to lose
