@@ -58,6 +58,55 @@ func TestMakeHelpDescribesEachTarget(t *testing.T) {
 		"only internal and deprecated targets may lack a ## comment")
 }
 
+// In a container, the clone often belongs to another user, so git refuses to read it.
+func TestMakeRunsGoInACloneOfAnotherUser(t *testing.T) {
+	t.Setenv("GIT_TEST_ASSUME_DIFFERENT_OWNER", "1")
+	const usersFlags = "-mod=readonly '-ldflags=-s -w'"
+	settings := filepath.Join(t.TempDir(), "env")
+	require.NoError(t, os.WriteFile(settings, []byte("GOFLAGS="+usersFlags+"\n"), 0o644))
+	tests := []struct {
+		name        string
+		environment string // the value of GOFLAGS
+		goenv       string // the file that go env -w writes
+		arguments   []string
+	}{
+		{name: "flags in the environment", environment: usersFlags},
+		{name: "flags from go env -w", goenv: settings},
+		{name: "flags as an argument", arguments: []string{"GOFLAGS=" + usersFlags}},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Setenv("GOFLAGS", tt.environment)
+			t.Setenv("GOENV", tt.goenv)
+
+			// go list asks git about a main package as go build does, but compiles nothing.
+			out := runRecipe(t, "go list ./internal/testnames && go env GOFLAGS", tt.arguments...)
+
+			assert.Contains(t, out, usersFlags)
+		})
+	}
+}
+
+// redlock --version prints the commit that the go command records, for example in make images.
+func TestMakeLetsGoRecordTheCommitIfGitReadsTheClone(t *testing.T) {
+	if err := exec.Command("git", "rev-parse", "HEAD").Run(); err != nil {
+		testenv.Missing(t, "the test needs git and a clone that git can read")
+	}
+	t.Setenv("GOFLAGS", "-mod=readonly")
+
+	out := runRecipe(t, "go env GOFLAGS")
+
+	assert.NotContains(t, out, "-buildvcs")
+}
+
+// runRecipe runs a shell command as the recipe of a new target in the Makefile, and returns its output.
+func runRecipe(t *testing.T, command string, args ...string) string {
+	t.Helper()
+	extra := filepath.Join(t.TempDir(), "extra.mk")
+	require.NoError(t, os.WriteFile(extra, []byte("recipe: ; @"+command+"\n"), 0o644))
+	return runMake(t, append(args, "-f", "Makefile", "-f", extra, "recipe")...)
+}
+
 // runMake runs make in the repository's root, and returns its output.
 func runMake(t *testing.T, args ...string) string {
 	t.Helper()

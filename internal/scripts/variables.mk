@@ -65,6 +65,14 @@ SERVERS ?= redis-server
 
 # What several recipes share.
 
+# go build and go list ask git for the commit, and fail if git refuses to read the clone. Git does so
+# if another user owns the clone, as when it is mounted in a container. The user's flags come last,
+# so that they win.
+ifeq ($(shell git rev-parse --git-dir 2>/dev/null),)
+override GOFLAGS := -buildvcs=false $(if $(filter command,$(origin GOFLAGS)),$(GOFLAGS),$(shell go env GOFLAGS 2>/dev/null))
+export GOFLAGS
+endif
+
 # $(call quote,TEXT) expands to TEXT as a single shell word.
 quote = '$(subst ','\'',$(1))'
 # $(call flags,ROUND_TRIP SEED) expands to --round-trip '...' --seed '...', with the variables' values.
