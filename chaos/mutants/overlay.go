@@ -88,7 +88,7 @@ func overlayOf(edits []edit) Overlay {
 // Build compiles the main package pkg with the overlay and returns the path of the executable. It
 // writes only to dir.
 func (o Overlay) Build(ctx context.Context, pkg, dir string) (program string, err error) {
-	return o.compile(ctx, dir, pkg, "build")
+	return o.compile(ctx, dir, pkg, "build", "-buildvcs=false") // git may refuse to read the clone
 }
 
 // BuildTest is like [Overlay.Build] but compiles the package's test binary.

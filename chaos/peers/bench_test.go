@@ -20,7 +20,7 @@ import (
 func TestBenchPrintsEveryMeasurement(t *testing.T) {
 	testenv.RedisServer(t)
 	redlock := filepath.Join(t.TempDir(), "redlock")
-	out, err := exec.Command("go", "build", "-C", "../..", "-o", redlock, "./cmd/redlock").CombinedOutput()
+	out, err := exec.Command("go", "build", "-C", "../..", "-buildvcs=false", "-o", redlock, "./cmd/redlock").CombinedOutput()
 	require.NoError(t, err, "%s", out)
 
 	// A count of round trips is at least 1, unless a contender bypasses the relay.

@@ -65,7 +65,7 @@ func TestLockProgramExcludesOtherClients(t *testing.T) {
 // testExampleLock builds the lock program in ./example, and tests it on the given Redis masters.
 func testExampleLock(t *testing.T, addrs []string) {
 	example := filepath.Join(t.TempDir(), "example")
-	out, err := exec.Command("go", "build", "-o", example, "./example").CombinedOutput()
+	out, err := exec.Command("go", "build", "-buildvcs=false", "-o", example, "./example").CombinedOutput()
 	require.NoError(t, err, "%s", out)
 
 	const hasTokens = false

@@ -106,7 +106,7 @@ func importsOutsideTests(t *testing.T) map[string][]string {
 // listDependencies returns the output of go list -deps in a folder of the checkout.
 func listDependencies(t *testing.T, folder string, args ...string) string {
 	t.Helper()
-	list := exec.Command("go", append([]string{"list", "-deps"}, args...)...)
+	list := exec.Command("go", append([]string{"list", "-buildvcs=false", "-deps"}, args...)...)
 	list.Dir = filepath.Join(checkout, folder)
 	out, err := list.CombinedOutput()
 	require.NoError(t, err, "go list:\n%s", out)
