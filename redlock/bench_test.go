@@ -2,10 +2,14 @@ package redlock_test
 
 import (
 	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/redlock"
@@ -28,5 +32,36 @@ func BenchmarkPair(b *testing.B) {
 		l, err := locks.Acquire(context.Background(), "bench")
 		require.NoError(b, err)
 		require.NoError(b, l.Release(context.Background()))
+	}
+}
+
+// BenchmarkInfoPermission times the pairs of many concurrent callers with and without +info. A user
+// without that permission gets one script call for each request.
+func BenchmarkInfoPermission(b *testing.B) {
+	for _, masters := range []int{1, 5} {
+		for _, permission := range []string{"+info", "-info"} {
+			b.Run(fmt.Sprintf("masters=%d/%s", masters, permission), func(b *testing.B) {
+				c := startServers(b, masters)
+				c.run("ACL SETUSER locks reset on >secret ~* &* +@all " + permission)
+				locks := c.connectAs("locks:secret")
+				var left atomic.Int64
+				left.Store(int64(b.N))
+
+				b.ResetTimer()
+				var callers sync.WaitGroup
+				for caller := range 128 {
+					callers.Go(func() {
+						for name := fmt.Sprint("bench", caller); left.Add(-1) >= 0; {
+							l, err := locks.Acquire(context.Background(), name)
+							if assert.NoError(b, err) {
+								assert.NoError(b, l.Release(context.Background()))
+							}
+						}
+					})
+				}
+				callers.Wait()
+				b.StopTimer()
+			})
+		}
 	}
 }

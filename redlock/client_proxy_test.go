@@ -180,7 +180,7 @@ func TestTryAcquireBehindAShardingProxyAdmitsNoExtraHolder(t *testing.T) {
 					assert.ErrorIs(t, errorOf(rival.TryAcquire(bounded(t), name)), redlock.ErrHeld)
 				})
 
-				assert.Zero(t, p.misrouted.Load(), "script calls with another shard's keys")
+				require.Zero(t, p.misrouted.Load(), "script calls with another shard's keys")
 				c.awaitFree()
 			})
 		}
