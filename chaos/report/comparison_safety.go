@@ -56,7 +56,7 @@ const (
 	tokensAbout = "**quorumlock's tokens are weaker than those of etcd and ZooKeeper, which do not depend on clocks.** After data loss, " +
 		"`redlock` and `redlock-one` rely on the servers' clocks, so a wrong clock " +
 		"[can repeat a token](../design/proofs/tokens.md#where-fencing-ends). A token from a plain INCR counter can repeat after data loss alone, " +
-		"as can [those of etcd, ZooKeeper and PostgreSQL](../guide/choosing.md#other-candidates) unless you take precautions."
+		"as can [those of etcd, ZooKeeper and PostgreSQL](../operate/other-tokens.md) unless you take precautions."
 	notNeeded = "not needed"
 )
 

@@ -23,8 +23,8 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(masterstest.Main(m)) }
 
-func TestReadmeProgramCompilesAndReportsARefusedWrite(t *testing.T) {
-	// Build the README's code as a program that sells one item.
+func TestReadmeProgramRefillsACacheAndReportsARefusedWrite(t *testing.T) {
+	// Build the README's code as a program that refills a cache, and then sells one item.
 	program := filepath.Join(t.TempDir(), "sell")
 	require.NoError(t, os.WriteFile(program+".go", []byte(readmeProgram(t)), 0o644))
 	t.Setenv("PROGRAM", program)
@@ -58,6 +58,7 @@ func TestReadmeProgramCompilesAndReportsARefusedWrite(t *testing.T) {
 	// The first sale succeeds, and stores its token.
 	out, err := exec.CommandContext(t.Context(), program).CombinedOutput()
 	assert.NoError(t, err, "the first sale:\n%s", out)
+	assert.Contains(t, string(out), "refilled mug")
 	assert.Equal(t, 9, readStock(), "stock after the first sale:\n%s", out)
 
 	// A later holder commits, with a token above any that the program can get.
@@ -86,10 +87,19 @@ import (
 )
 
 func main() {
+	ctx, urls := context.Background(), strings.Split(os.Getenv("REDLOCK_MASTERS"), ",")
+	must(lockAlone(ctx, urls))
+
 	db, err := sql.Open("postgres", os.Getenv("DATABASE_URL"))
-	if err == nil {
-		err = readme(context.Background(), db, strings.Split(os.Getenv("REDLOCK_MASTERS"), ","))
-	}
+	must(err)
+	locks, err := redlock.Connect(ctx, urls)
+	must(err)
+	err = guarded(ctx, locks, db)
+	locks.Close()
+	must(err)
+}
+
+func must(err error) {
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -97,20 +107,29 @@ func main() {
 
 const item = "mug"
 
+func refillIfMissing(_ context.Context, item string) error {
+	log.Print("refilled ", item)
+	return nil
+}
+
 func work(ctx context.Context, tx *sql.Tx) error {
 	_, err := tx.ExecContext(ctx, "UPDATE item SET stock = stock - 1")
 	return err
 }
 
-func readme(ctx context.Context, db *sql.DB, urls []string) error {
+func lockAlone(ctx context.Context, urls []string) error {
+%s}
+
+func guarded(ctx context.Context, locks *redlock.Client, db *sql.DB) error {
 %s}
 `
 
-// readmeProgram returns a program that runs the first block of Go in the README.
+// readmeProgram returns a program that runs both blocks of Go in the README.
 func readmeProgram(t *testing.T) string {
 	t.Helper()
-	block := testenv.ReadPage(t, checkout+"/README.md").Blocks("go")[0]
-	return fmt.Sprintf(aroundReadme, block)
+	blocks := testenv.ReadPage(t, checkout+"/README.md").Blocks("go")
+	require.Len(t, blocks, 2, "blocks of Go in the README")
+	return fmt.Sprintf(aroundReadme, blocks[0], blocks[1])
 }
 
 // mustRun runs shell commands in a folder, and returns their output. They must succeed.
