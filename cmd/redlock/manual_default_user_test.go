@@ -85,12 +85,38 @@ func TestRestartKeepsALockAfterTheStepsForARunningServer(t *testing.T) {
 		m.startWith(disabled)
 		m.holdLock()
 
-		m.do(steps.Code("ACL SETUSER "))
+		m.do(steps.Code("ACL SETUSER default ~"))
 		m.writeUsers(disabled + " " + steps.Code("~*"))
 		m.saveUsers()
 		m.restart()
 
 		m.assertKeptLock(true)
+	})
+}
+
+// Without a password in both places, the steps would give all permissions to anyone who can connect.
+func TestStepsForARunningServerKeepAnonymousClientsOut(t *testing.T) {
+	t.Parallel()
+	const withoutPassword = "user default on nopass +ping"
+	steps := readPage(t, "docs/operate/masters-reference.md").Section("The default user")
+
+	inEachUserFile(t, "nopass", func(t *testing.T, m *masterWithUsers) {
+		m.startWith(withoutPassword)
+		readSetting := func() error {
+			anonymous := redis.NewClient(&redis.Options{Addr: m.addr, ReadTimeout: noTimeout})
+			defer anonymous.Close()
+			return anonymous.ConfigGet(bounded(t), "dir").Err()
+		}
+
+		m.do(steps.Code("ACL SETUSER default >"))
+		m.do(steps.Code("ACL SETUSER default ~"))
+		m.writeUsers(strings.Replace(withoutPassword, "nopass", steps.Code(">"), 1) + " " + steps.Code("~*"))
+
+		assert.ErrorContains(t, readSetting(), "NOAUTH", "before the restart")
+
+		m.restart()
+
+		assert.ErrorContains(t, readSetting(), "NOAUTH", "after the restart")
 	})
 }
 
