@@ -81,7 +81,7 @@ func (b *blockage) remedies(masters *masterFlags) []string {
 	case b.onlyReaders():
 		return append(all, "if you are sure that all readers have exited, "+deletion)
 	case slices.ContainsFunc(b.holders, notExclusive):
-		return append(all, "stop all programs that use this key, and then "+deletion)
+		return append(all, "stop all programs that use this key, move any data that you need to another key, and then "+deletion)
 	}
 	for _, h := range b.holders {
 		condition := fmt.Sprintf("if you are sure that the job run by %v has exited", h)

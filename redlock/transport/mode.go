@@ -8,11 +8,11 @@ import (
 // A proxy that shards sends a script to the server of its first key, and ignores the other keys. If
 // one script call had several locks, a lock could land on another lock's server, and so have two
 // holders. A worker therefore combines requests only if the server has reported that it is
-// standalone. A server that refuses INFO cannot be told from such a proxy.
+// standalone. A server that refuses INFO cannot be distinguished from such a proxy.
 
 // errCombined is the reply to a request that was combined with others before the connection's INFO
 // contradicted the master's last known mode. The script may have run on the wrong server.
-var errCombined = errors.New("it no longer reports that it is a standalone server, so its reply does not count")
+var errCombined = errors.New("it no longer reports that it is a standalone server, or now refuses INFO, so this reply does not count")
 
 // isStandalone reports whether an INFO reply comes from a server that stores all keys itself.
 func isStandalone(info string) bool {
