@@ -26,7 +26,7 @@ func refreshCatalog(ctx context.Context, locks *redlock.Client, refresh func(con
 		redlock.WithAutoExtend(time.Hour), // keeps the lock past its default 10 s, for up to an hour
 	)
 	if errors.Is(err, redlock.ErrNotRun) && errors.Is(err, redlock.ErrHeld) {
-		return nil // another caller holds the lock
+		return nil // the refresh did not run, because the lock is held
 	}
 	return err
 }
