@@ -5,10 +5,16 @@ package suite
 import (
 	"errors"
 	"io"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/internal/opening"
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/chaos/report"
 )
 
 // Each of these options rules out the early table. runOverview returns the error of ShowTable, so its
@@ -73,6 +79,52 @@ func TestOpeningRunsOnlyIfItsCellsAreSelected(t *testing.T) {
 			}
 			require.NotEmpty(t, runs)
 			assert.Equal(t, tt.wantLock, runs[0].Scheme.Name)
+		})
+	}
+}
+
+func TestOverviewTellsTheClockJumpOnlyFromTheTablesBrokenRun(t *testing.T) {
+	tests := []struct {
+		name string
+		cell report.Cell
+		want string // empty if there is no timeline
+	}{
+		{name: "broke", cell: report.Cell{Verdict: chaos.Breaks}, want: "on 5 Redis servers"},
+		{
+			name: "broke on miniredis, as on macOS",
+			cell: report.Cell{Verdict: chaos.Breaks, Nodes: "embedded"},
+			want: "on 5 miniredis instances",
+		},
+		{name: "inconclusive", cell: report.Cell{Verdict: chaos.Inconclusive}},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			var out strings.Builder
+			var aboveTable string
+			s, err := Choose(t.Context(), io.Discard, Options{Schedules: 1, ShowTable: func(Record) error {
+				aboveTable = out.String()
+				return nil
+			}})
+			require.NoError(t, err)
+			s.pool = masters.NewPool(masters.Process, t.TempDir())
+			// Every run is already complete, so no server starts, and every run has lost an update.
+			lostBy := func(client string) report.Story {
+				return report.Story{Events: chaos.History{{Actor: client, Kind: chaos.Wrote, Lost: true}}}
+			}
+			for _, r := range s.runs {
+				s.sel.completed[keyOf(r)] = runResult{cell: report.Cell{Verdict: chaos.Breaks}, story: lostBy("1")}
+			}
+			s.sel.completed[runKey{opening.ClockJump, "redlock", chaos.NoGuard}] = runResult{cell: tt.cell, story: lostBy("2")}
+
+			require.NoError(t, s.runOverview(t.Context(), &out, Record{}))
+
+			assert.NotContains(t, aboveTable, "client 1", "events of another run")
+			if tt.want == "" {
+				assert.NotContains(t, aboveTable, "clock jump")
+				return
+			}
+			assert.Contains(t, aboveTable, tt.want)
+			assert.Contains(t, aboveTable, "client 2 writes")
 		})
 	}
 }

@@ -1,18 +1,24 @@
-// Package opening prints the timeline shown at the start of a harness run, in which a client is
-// paused past its lease, first without a guard and then with one. The output assumes no knowledge
-// of the harness's terminology.
+// Package opening prints the timelines shown at the start of a harness run. In the first two, a
+// client is paused past its lease, without a guard and then with one. In the third, a master's clock
+// jumps. The output assumes no knowledge of the harness's terminology.
 package opening
 
 import (
 	"fmt"
 	"io"
+	"slices"
+	"strings"
+	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// Scenario is the name of the scenario that the timeline shows.
-const Scenario = "gc-pause"
+// The names of the scenarios that the timelines show.
+const (
+	Scenario  = "gc-pause"
+	ClockJump = "clock-jump"
+)
 
 // Introduce prints what the clients are about to do. The servers argument describes the masters, as
 // in "5 Redis servers".
@@ -28,40 +34,63 @@ func Print(w io.Writer, guard chaos.Guard, events chaos.History) {
 	} else {
 		fmt.Fprintln(w, "\nWith fencing, each holder gets a larger token, and the store refuses stale tokens:")
 	}
-	t := timeline{guarded: guard != chaos.NoGuard, tokens: map[redlock.Token]int{}}
-	for _, e := range events {
-		if text := t.describe(e); text != "" {
-			fmt.Fprintf(w, "  %5.2f s  client %s %s\n", e.At.Seconds(), e.Actor, text)
-		}
+	t := timeline{guarded: guard != chaos.NoGuard}
+	t.print(w, events)
+}
+
+// PrintClockJump prints the events of a run of [ClockJump] without a guard, on the given number of
+// masters, which servers describes. It prints nothing unless the run lost an update.
+func PrintClockJump(w io.Writer, masters int, servers string, events chaos.History) {
+	if !slices.ContainsFunc(events, func(e chaos.Event) bool { return e.Lost }) {
+		return
 	}
-	fmt.Fprintf(w, "  => %s\n", t.conclusion())
+	fmt.Fprintln(w, "\nA pause breaks any lock that expires. Kleppmann's example against Redlock itself")
+	fmt.Fprintf(w, "is a clock jump. Here is its run on %s, without fencing:\n", servers)
+	t := timeline{masters: masters}
+	t.print(w, events)
 }
 
 // A timeline accumulates state from the events printed so far.
 type timeline struct {
 	guarded bool
-	tokens  map[redlock.Token]int // renumbered from 1 in grant order; real ones have 16 digits
+	masters int // needed only if a client is partitioned
+
+	tokens      map[redlock.Token]int    // renumbered from 1 in grant order; real ones have 16 digits
+	unreachable map[string][]string      // for each client, the masters that it is partitioned from
+	leases      map[string]time.Duration // for each client in its critical section, its lease's end
 
 	accepted, lost int // write counts
 	counter        int
 }
 
-// describe returns a description of e, or "" if e is not worth showing. It also records e's token
-// or write in t, so it must be called once for each event, in order.
+func (t *timeline) print(w io.Writer, events chaos.History) {
+	t.tokens = map[redlock.Token]int{}
+	t.unreachable = map[string][]string{}
+	t.leases = map[string]time.Duration{}
+	for _, e := range events {
+		actor := "client " + e.Actor
+		if e.FaultName == masterClockJump {
+			actor = "master " + e.Actor + "'s clock"
+		}
+		if text := t.describe(e); text != "" {
+			fmt.Fprintf(w, "  %5.2f s  %s %s\n", e.At.Seconds(), actor, text)
+		}
+	}
+	fmt.Fprintf(w, "  => %s\n", t.conclusion())
+}
+
+// describe returns a description of e, or "" if e is not worth showing. It also records e's effect
+// in t, so it must be called once for each event, in order.
 func (t *timeline) describe(e chaos.Event) string {
 	switch e.Kind {
 	case chaos.Acquired:
-		if t.tokens[e.Token] == 0 {
-			t.tokens[e.Token] = len(t.tokens) + 1
-		}
-		if t.guarded {
-			return fmt.Sprintf("gets the lock with token %d", t.tokens[e.Token])
-		}
-		return "gets the lock"
+		return t.describeGrant(e)
+	case chaos.Left:
+		delete(t.leases, e.Actor)
 	case chaos.Read:
 		return fmt.Sprintf("reads %d", e.Value)
 	case chaos.Began:
-		return "is paused, as in a long GC pause"
+		return t.describeFault(e)
 	case chaos.Expired:
 		return "is still paused when its lock expires"
 	case chaos.Ended:
@@ -78,6 +107,71 @@ func (t *timeline) describe(e chaos.Event) string {
 		return fmt.Sprintf("is REFUSED by the store, because token %d is stale", t.tokens[e.Token])
 	}
 	return ""
+}
+
+func (t *timeline) describeGrant(e chaos.Event) string {
+	text := "gets the lock"
+	if len(t.unreachable[e.Actor]) > 0 {
+		text = fmt.Sprintf("reaches %s, and %s", englishList(t.reachable(e.Actor)), text)
+	}
+	if t.tokens[e.Token] == 0 {
+		t.tokens[e.Token] = len(t.tokens) + 1
+	}
+	if t.guarded {
+		text += fmt.Sprintf(" with token %d", t.tokens[e.Token])
+	}
+	for _, until := range t.leases {
+		if e.At < until {
+			text += ": both now hold it"
+		}
+	}
+	t.leases[e.Actor] = e.Until
+	return text
+}
+
+// masterClockJump is the [chaos.Event.FaultName] of a clock jump on a master.
+const masterClockJump = "clock"
+
+func (t *timeline) describeFault(e chaos.Event) string {
+	switch {
+	case e.Fault == chaos.FaultPause:
+		return "is paused, as in a long GC pause"
+	case e.Fault == chaos.FaultPartition:
+		t.unreachable[e.Actor] = strings.Split(e.Peers, ", ")
+		return "is partitioned from " + nameMasters(t.unreachable[e.Actor])
+	case e.FaultName == masterClockJump:
+		text := fmt.Sprintf("jumps by %g s", e.Amount.Seconds())
+		if e.KeyLost {
+			text += ", so the lock's key expires there"
+		}
+		return text
+	}
+	return ""
+}
+
+// reachable returns the masters that client is not partitioned from.
+func (t *timeline) reachable(client string) (masters []string) {
+	for i := range t.masters {
+		if name := string(rune('A' + i)); !slices.Contains(t.unreachable[client], name) {
+			masters = append(masters, name)
+		}
+	}
+	return masters
+}
+
+func nameMasters(names []string) string {
+	if len(names) == 1 {
+		return "master " + names[0]
+	}
+	return "masters " + englishList(names)
+}
+
+func englishList(names []string) string {
+	last := len(names) - 1
+	if last < 1 {
+		return strings.Join(names, "")
+	}
+	return strings.Join(names[:last], ", ") + " and " + names[last]
 }
 
 func (t *timeline) conclusion() string {
