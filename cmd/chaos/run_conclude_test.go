@@ -6,6 +6,7 @@ import (
 	"context"
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -18,6 +19,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/odds"
 	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/chaos/suite"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 // conclude ends a run of chaos: it prints the results, saves them, and writes the HTML report (the page). Its
@@ -124,6 +126,23 @@ func TestConcludeEndsWithTheTableAndPrintsFormulasOnlyForNumbers(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Outside a checkout, the command calls this program, so the test needs no make.
+func TestConcludeGivesACommandThatShowsTheEventsOfARow(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Setenv(programVar, "1")
+	onlyPrograms(t, nil) // the command falls back to miniredis
+	record := recordOf(heldCell)
+	record.Meta.Partial = "" // only a complete run prints the table
+	var printed strings.Builder
+	require.NoError(t, conclude(t.Context(), &printed, record, onePlannedRun, runFlags{out: t.TempDir()}, nil))
+	command := testenv.NewPage(t, "the output", printed.String()).Find(`(?m)^  (.* run --scenario .*)`)
+
+	events, err := exec.CommandContext(testenv.Bounded(t), "/bin/sh", "-c", command).CombinedOutput()
+
+	require.NoError(t, err, "output:\n%s", events)
+	assertContainsAll(t, string(events), "[1/1] scenario pause-in-acquire, lock redlock, no guard", "is paused")
 }
 
 func TestConcludeKeepsTheLogsOfUnexpectedResultsAcrossRuns(t *testing.T) {

@@ -82,6 +82,21 @@ func TestRunShowsTheTableFirstAndKeepsItAfterAnInterrupt(t *testing.T) {
 		assert.Contains(t, firstScreen, "Kleppmann's pause")
 	})
 
+	t.Run("the clock jump and the command for a row precede the table", func(t *testing.T) {
+		_, afterRuns, _ := strings.Cut(firstScreen, "step 1 of 4")
+		aboveTable, _, _ := strings.Cut(afterRuns, "Is an update lost?")
+
+		assertContainsAll(t, aboveTable,
+			"on 5 miniredis instances",
+			"client 1 reaches A, B and C, and gets the lock\n",
+			"master C's clock jumps by",
+			"so the lock's key expires there",
+			"client 2 reaches C, D and E, and gets the lock: both now hold it",
+			"LOST UPDATE",
+			"SCENARIO=pause-in-acquire",
+			"Redlock checks the elapsed time")
+	})
+
 	t.Run("the interim page has the table but no conclusion", func(t *testing.T) {
 		page := filesAtInterrupt[interimPageFile]
 
