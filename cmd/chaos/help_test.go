@@ -3,10 +3,14 @@
 package main
 
 import (
+	"io"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -68,6 +72,41 @@ func TestRunAcceptsTellAsAnAliasForVerbose(t *testing.T) {
 	verbose, err := run.Flags().GetBool("verbose")
 	require.NoError(t, err)
 	assert.True(t, verbose)
+}
+
+// adviceFlags returns the names of the flags that chaos run shares with chaos odds.
+func adviceFlags(t *testing.T) (names []string) {
+	t.Helper()
+	addNumberFlags(&cobra.Command{}).VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
+	require.NotEmpty(t, names)
+	return names
+}
+
+func TestHelpOfRunLeavesOnlyTheAdviceFlagsToOdds(t *testing.T) {
+	runHelp, oddsHelp := helpOf(t, "run"), helpOf(t, "odds")
+
+	var unlisted []string
+	runCommand().Flags().VisitAll(func(f *pflag.Flag) {
+		if f.Deprecated == "" && !slices.Contains(namesIn(runHelp, flagRow), f.Name) {
+			unlisted = append(unlisted, f.Name)
+		}
+	})
+
+	assert.ElementsMatch(t, adviceFlags(t), unlisted)
+	assert.ElementsMatch(t, unlisted, namesIn(oddsHelp, flagRow+` string +for the advice: \w`))
+	assert.Contains(t, runHelp, "chaos odds --help")
+}
+
+func TestCompletionOfRunOffersTheAdviceFlags(t *testing.T) {
+	var offered strings.Builder
+	root := rootCommand()
+	root.SetArgs([]string{cobra.ShellCompRequestCmd, "run", "--"})
+	root.SetOut(&offered)
+	root.SetErr(io.Discard)
+
+	require.NoError(t, root.Execute())
+
+	assert.Subset(t, namesIn(offered.String(), `(?m)^--([a-z-]+)`), adviceFlags(t))
 }
 
 func TestReplayAcceptsDeprecatedNames(t *testing.T) {

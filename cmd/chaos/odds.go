@@ -38,6 +38,18 @@ func addNumberFlags(cmd *cobra.Command) numberFlags {
 	return numberFlags{flags}
 }
 
+// hideFromHelp replaces the flags in cmd's help with a line that points to chaos odds. It marks them
+// as hidden only when the help is printed, because the shell does not complete a hidden flag.
+func (flags numberFlags) hideFromHelp(cmd *cobra.Command) {
+	cmd.SetUsageTemplate(cmd.UsageTemplate() +
+		"\nThe flags for the advice, such as --lease and --rate, also work here. chaos odds --help lists them.\n")
+	printUsage := cmd.UsageFunc()
+	cmd.SetUsageFunc(func(cmd *cobra.Command) error {
+		flags.VisitAll(func(f *pflag.Flag) { f.Hidden = true })
+		return printUsage(cmd)
+	})
+}
+
 // parse converts the flags to [odds.Numbers]. It ignores flags that were not set, because their
 // defaults would override a preset.
 func (flags numberFlags) parse() (odds.Numbers, error) {
