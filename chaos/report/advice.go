@@ -49,15 +49,6 @@ func textIf(shown bool, text string) string {
 // r.
 func (r Results) comparisonOrSelf() Results { return *cmp.Or(r.Comparison, &r) }
 
-// englishList formats names as an English list: "a, b and c".
-func englishList(names []string) string {
-	if len(names) == 0 {
-		return ""
-	}
-	last := len(names) - 1
-	return textIf(last > 0, strings.Join(names[:last], ", ")+" and ") + names[last]
-}
-
 // A tally counts the conclusive cells and how many of them broke.
 type tally struct{ broke, reached int }
 

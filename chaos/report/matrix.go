@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/check"
+	"github.com/quorumlock/quorumlock/chaos/internal/english"
 	"github.com/quorumlock/quorumlock/internal/tokenless"
 )
 
@@ -188,7 +189,7 @@ func (g grid) missing() (lines []string) {
 				}
 			}
 			for _, l := range locks {
-				names := englishList(l.Names)
+				names := english.List(l.Names)
 				reasons.add(l.Text, names)
 				key := [2]string{l.Text, names}
 				faults[key] = append(faults[key], fault)
@@ -198,7 +199,7 @@ func (g grid) missing() (lines []string) {
 			var where []string
 			for _, names := range reason.Names {
 				key := [2]string{reason.Text, names}
-				where = append(where, fmt.Sprintf("for %s in %s", names, englishList(faults[key])))
+				where = append(where, fmt.Sprintf("for %s in %s", names, english.List(faults[key])))
 			}
 			why := strings.Join(strings.Fields(reason.Text), " ")
 			lines = append(lines, fmt.Sprintf("%s %s: %s", sentenceCase(verdict), strings.Join(where, "; "), why))

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/quorumlock/quorumlock/chaos/check/figures"
+	"github.com/quorumlock/quorumlock/chaos/internal/english"
 )
 
 // The measurement types stored in results.json.
@@ -81,7 +82,7 @@ func (r Results) clusterSizeNote() string {
 	if len(systems) == 0 {
 		return ""
 	}
-	return englishList(systems) + " ran with three members, which tolerate one failure. " +
+	return english.List(systems) + " ran with three members, which tolerate one failure. " +
 		"Five members tolerate two failures, just as five Redlock masters do."
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/internal/english"
 	"github.com/quorumlock/quorumlock/chaos/internal/overview"
 )
 
@@ -29,7 +30,7 @@ func (g grid) scenarioSummary() (lines []string) {
 		paragraphs.add(strings.Join(g.guardSentences(fault), "\n"), fault)
 	}
 	for _, p := range paragraphs {
-		lines = append(lines, hanging("  ", "In "+englishList(p.Names)+":")...)
+		lines = append(lines, hanging("  ", "In "+english.List(p.Names)+":")...)
 		for sentence := range strings.Lines(p.Text) {
 			lines = append(lines, hanging("  - ", sentence)...)
 		}
@@ -64,14 +65,14 @@ func (g grid) guardSentences(fault string) (all []string) {
 			continue
 		}
 		for _, outcome := range outcomes {
-			clauses = append(clauses, englishList(outcome.Names)+" "+outcome.Text)
+			clauses = append(clauses, english.List(outcome.Names)+" "+outcome.Text)
 		}
 		text := fmt.Sprintf("With %s, %s.", guardPhrases[guard], strings.Join(clauses, "; "))
 		if len(omitted) > 0 {
-			text += " Not tried with " + englishList(omitted) + "."
+			text += " Not tried with " + english.List(omitted) + "."
 		}
 		if len(impossible) > 0 {
-			text += " It is " + notPossible + " with " + englishList(impossible) + "."
+			text += " It is " + notPossible + " with " + english.List(impossible) + "."
 		}
 		all = append(all, text)
 	}

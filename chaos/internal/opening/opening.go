@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/internal/english"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -112,7 +113,7 @@ func (t *timeline) describe(e chaos.Event) string {
 func (t *timeline) describeGrant(e chaos.Event) string {
 	text := "gets the lock"
 	if len(t.unreachable[e.Actor]) > 0 {
-		text = fmt.Sprintf("reaches %s, and %s", englishList(t.reachable(e.Actor)), text)
+		text = fmt.Sprintf("reaches %s, and %s", english.List(t.reachable(e.Actor)), text)
 	}
 	if t.tokens[e.Token] == 0 {
 		t.tokens[e.Token] = len(t.tokens) + 1
@@ -163,15 +164,7 @@ func nameMasters(names []string) string {
 	if len(names) == 1 {
 		return "master " + names[0]
 	}
-	return "masters " + englishList(names)
-}
-
-func englishList(names []string) string {
-	last := len(names) - 1
-	if last < 1 {
-		return strings.Join(names, "")
-	}
-	return strings.Join(names[:last], ", ") + " and " + names[last]
+	return "masters " + english.List(names)
 }
 
 func (t *timeline) conclusion() string {

@@ -2,7 +2,7 @@ package execute
 
 // This file defines a set of masters that is comparable, and that prints well in a story.
 
-import "strings"
+import "github.com/quorumlock/quorumlock/chaos/internal/english"
 
 // A masterSet is a bit set of the masters A to E.
 type masterSet uint8
@@ -26,12 +26,12 @@ func (set masterSet) String() string {
 		}
 	}
 
-	switch last := len(names) - 1; len(names) {
+	switch len(names) {
 	case 0:
 		return "no master"
 	case 1:
 		return "master " + names[0]
 	default:
-		return "masters " + strings.Join(names[:last], ", ") + " and " + names[last]
+		return "masters " + english.List(names)
 	}
 }

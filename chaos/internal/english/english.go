@@ -1,0 +1,13 @@
+// Package english formats the harness's output as English prose.
+package english
+
+import "strings"
+
+// List joins items as in "a, b and c".
+func List(items []string) string {
+	last := len(items) - 1
+	if last < 1 {
+		return strings.Join(items, "")
+	}
+	return strings.Join(items[:last], ", ") + " and " + items[last]
+}
