@@ -15,7 +15,7 @@ import (
 )
 
 // runService is the recipe for starting during an outage. go test ./docs compares it with the manual.
-func runService(ctx context.Context, urls []string, serve func(context.Context, *redlock.Client) error) error {
+func runService(ctx context.Context, urls []string, serve func(context.Context, *redlock.Client) error, opts ...redlock.Option) error {
 	var masters []redis.UniversalClient
 	for _, url := range urls {
 		options, err := redlock.ParseURL(url)
@@ -26,7 +26,7 @@ func runService(ctx context.Context, urls []string, serve func(context.Context, 
 		defer master.Close()
 		masters = append(masters, master)
 	}
-	locks, err := redlock.New(masters)
+	locks, err := redlock.New(masters, opts...)
 	if err != nil {
 		return err
 	}
@@ -66,14 +66,14 @@ func TestDocumentedStartContinuesDuringAnOutageButNotWithAWrongPassword(t *testi
 				if master < test.down {
 					addr = testnet.UnusedAddr(t)
 				}
-				urls = append(urls, "redis://"+test.credentials+addr)
+				urls = append(urls, "redis://"+test.credentials+addr+"?dial_timeout=1m")
 			}
 			continued := false
 
 			err := runService(bounded(t), urls, func(context.Context, *redlock.Client) error {
 				continued = true
 				return nil
-			})
+			}, withDefaults()...)
 
 			assert.Equal(t, test.wantContinues, continued, "error: %v", err)
 			if !test.wantContinues {
@@ -91,7 +91,7 @@ func TestDocumentedStartAcquiresALockOnceTheOutageIsOver(t *testing.T) {
 		mustFailToAcquire(t, locks, "during", redlock.ErrNoQuorum)
 		c.restart(0, 1)
 		return locks.Do(ctx, "after", doNothing)
-	})
+	}, withDefaults()...)
 
 	assert.NoError(t, err)
 }

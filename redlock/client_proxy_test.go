@@ -226,7 +226,11 @@ func acquireInOneBatch(t *testing.T, poolOfOne *redis.Client, between func()) []
 	})
 	master.SetWitness(func(transport.Answer) { holdUp() })
 	go queues.Ask(bounded(t), 0, transport.Request{Op: transport.OpLeave, Name: "first", Timeout: long})
-	<-answered
+	select {
+	case <-answered:
+	case <-bounded(t).Done():
+		t.Fatal("the server did not answer the first request")
+	}
 	between()
 
 	return queues.Gather(bounded(t), long, orders, func(i int, to transport.Receiver) {

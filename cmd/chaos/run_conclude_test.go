@@ -130,6 +130,10 @@ func TestConcludeEndsWithTheTableAndPrintsFormulasOnlyForNumbers(t *testing.T) {
 
 // Outside a checkout, the command calls this program, so the test needs no make.
 func TestConcludeGivesACommandThatShowsTheEventsOfARow(t *testing.T) {
+	program, err := os.Executable() // os.Args[0] may be relative to the folder that the test leaves
+	require.NoError(t, err)
+	defer func(original string) { os.Args[0] = original }(os.Args[0])
+	os.Args[0] = program
 	t.Chdir(t.TempDir())
 	t.Setenv(programVar, "1")
 	onlyPrograms(t, nil) // the command falls back to miniredis
@@ -142,7 +146,7 @@ func TestConcludeGivesACommandThatShowsTheEventsOfARow(t *testing.T) {
 	events, err := exec.CommandContext(testenv.Bounded(t), "/bin/sh", "-c", command).CombinedOutput()
 
 	require.NoError(t, err, "output:\n%s", events)
-	assertContainsAll(t, string(events), "[1/1] scenario pause-in-acquire, lock redlock, no guard", "is paused")
+	assertContainsAll(t, string(events), "[1/1] scenario pause-in-acquire, lock redlock, no guard", "resumes (SIGCONT)")
 }
 
 func TestConcludeKeepsTheLogsOfUnexpectedResultsAcrossRuns(t *testing.T) {

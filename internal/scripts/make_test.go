@@ -61,6 +61,8 @@ func TestMakeHelpDescribesEachTarget(t *testing.T) {
 // In a container, the clone often belongs to another user, so git refuses to read it.
 func TestMakeRunsGoInACloneOfAnotherUser(t *testing.T) {
 	t.Setenv("GIT_TEST_ASSUME_DIFFERENT_OWNER", "1")
+	t.Setenv("GIT_CONFIG_GLOBAL", os.DevNull) // safe.directory would let git read the clone anyway
+	t.Setenv("GIT_CONFIG_NOSYSTEM", "1")
 	const usersFlags = "-mod=readonly '-ldflags=-s -w'"
 	settings := filepath.Join(t.TempDir(), "env")
 	require.NoError(t, os.WriteFile(settings, []byte("GOFLAGS="+usersFlags+"\n"), 0o644))
