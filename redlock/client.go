@@ -127,8 +127,9 @@ type Client struct {
 //     After many failures, go-redis tries to reconnect only once a second.
 //   - Keep the read timeout enabled on a wrapper or cluster client. Without it, every call to an
 //     unresponsive server ties up a goroutine and a connection.
-//   - Each command passes through your hooks once, so a hook can add a key prefix. The prefix must
-//     be constant, because a hook does not get a lock call's context. Put a tenant in the lock name.
+//   - Each command passes through your hooks once, so a hook can add a key prefix. It must also add
+//     the prefix in pipelines, or a lock can have two holders. The prefix must be constant, because
+//     a hook does not get a lock call's context. Put a tenant in the lock name.
 //   - Hooks on a wrapper or cluster client should identify commands by Name and Args, because the
 //     lock's script calls are not of type *redis.Cmd.
 func New(masters []redis.UniversalClient, opts ...Option) (*Client, error) {

@@ -83,6 +83,61 @@ func TestHooksMayPrefixKeysAndKeepCommands(t *testing.T) {
 	})
 }
 
+// A singleCommandHook breaks the manual's recipe, because it adds its prefix only outside pipelines.
+type singleCommandHook struct{ *prefixHook }
+
+func (singleCommandHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return next
+}
+
+// holdPrefixedLocks acquires the keys that a prefixHook gives to the names of forEachName.
+func holdPrefixedLocks(t *testing.T, holder *redlock.Client) {
+	forEachName(func(name string) { assert.NoError(t, errorOf(holder.TryAcquire(bounded(t), "shop:"+name))) })
+}
+
+// Start records the server's mode, so that a rival's first batch is one command, and not a pipeline.
+func TestFirstBatchAfterStartGetsThePrefixOfAHookThatIgnoresPipelines(t *testing.T) {
+	c := startMasters(t, 1)
+	holdPrefixedLocks(t, c.client())
+
+	for range 10 { // a first batch may happen to have only one request
+		hooked := open(t, redis.Options{Addr: c.addrs()[0]})
+		hooked.AddHook(singleCommandHook{newPrefixHook()})
+		rival := unstartedClient(t, list(hooked))
+		require.NoError(t, rival.Start(bounded(t)))
+
+		forEachName(func(name string) {
+			assert.ErrorIs(t, errorOf(rival.TryAcquire(bounded(t), name)), redlock.ErrHeld, name)
+		})
+	}
+}
+
+// This server refuses INFO, so the rival's batch is a pipeline.
+func TestPipelineGivesASecondHolderUnlessTheHookAddsItsPrefix(t *testing.T) {
+	tests := map[string]struct {
+		hook redis.Hook
+		want transport.Status
+	}{
+		"the recipe's hook":             {hook: newPrefixHook(), want: transport.Held},
+		"a hook that ignores pipelines": {hook: singleCommandHook{newPrefixHook()}, want: transport.Done},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			c := startMasters(t, 1)
+			holdPrefixedLocks(t, c.client())
+			hooked := poolOfOne(t, c.shardingProxy(reportsNothing).addr)
+			hooked.AddHook(test.hook)
+
+			replies := acquireInOneBatch(t, hooked, func() {})
+
+			for i, reply := range replies {
+				assert.NoError(t, reply.Err, orderName(i))
+				assert.Equal(t, test.want, reply.Status, orderName(i))
+			}
+		})
+	}
+}
+
 // The running instance has a plain SET NX lock, whose call passes the tenant to the hook.
 func TestAcquireExcludesARunningInstanceOnlyWithTheTenantInTheName(t *testing.T) {
 	recipe := testenv.ReadPage(t, "../docs/guide/go-recipes.md").Section("A prefix for keys")

@@ -53,7 +53,8 @@ type inspection struct {
 	// batch sends the source instead of the hash.
 	lacksScript atomic.Bool
 
-	// standalone is the mode of the connection that was identified last. It is false until then.
+	// standalone is the mode that the last check or newly borrowed connection found. It is false
+	// until then.
 	standalone atomic.Bool
 
 	// runID is the hash that [Redis.RunIDHash] returns.
@@ -96,12 +97,19 @@ func (r *Redis) admit(ctx context.Context) error {
 	return r.refusal
 }
 
-// ProbeScript adds a command to pipe that tests whether the server has cached the script. The
-// command only reads the given key.
+// ProbeScript adds commands to pipe that find out how the next batch must call the script: whether
+// the server has cached it, and whether the server is standalone. They only read the given key.
 //
-// The caller must call note after executing the pipeline. If the server refused the command, the
-// next batch sends the script's source instead of its hash, saving a round trip.
+// The caller must call note after executing the pipeline. If the server refused the script, the
+// next batch sends its source instead of its hash, saving a round trip. If the server is standalone,
+// that batch already combines its requests in one script call.
 func (r *Redis) ProbeScript(ctx context.Context, pipe redis.Pipeliner, key string) (note func()) {
 	probe := pipe.EvalSha(ctx, scriptHash, []string{key})
-	return func() { r.inspection.lacksScript.Store(IsAnswer(probe.Err())) }
+	info := pipe.Info(ctx, "server")
+	return func() {
+		r.inspection.lacksScript.Store(IsAnswer(probe.Err()))
+		if info.Err() == nil {
+			r.inspection.standalone.Store(isStandalone(info.Val()))
+		}
+	}
 }

@@ -28,6 +28,14 @@ func (f *fixture) scriptCallsOfBatch() int {
 	return f.link.Traffic().Scripts - before
 }
 
+// probeScript runs the transport's part of the startup check.
+func (f *fixture) probeScript() {
+	pipe := f.client.Pipeline()
+	note := f.master.ProbeScript(f.Context(), pipe, "key")
+	pipe.Exec(f.Context()) // note reads each command's error
+	note()
+}
+
 // sourcesDuring returns how many copies of the script's source reach the server during send.
 func (f *fixture) sourcesDuring(send func()) (copies int) {
 	f.server.Tap(func(_ *simredis.Link, words []string, ran bool) {
@@ -64,33 +72,59 @@ func TestBatchIsOneScriptCallOnceTheServerHasReportedItsMode(t *testing.T) {
 	}
 }
 
+// serverModes has the answers to INFO, and the script calls that addMixedCalls needs after each.
+var serverModes = map[string]struct {
+	info        infoHook
+	scriptCalls int
+}{
+	"Redis":           {info: infoHook{text: "# Server\r\nredis_mode:standalone\r\n"}, scriptCalls: 1},
+	"Valkey":          {info: infoHook{text: "# Server\r\nserver_mode:standalone\r\n"}, scriptCalls: 1},
+	"Redis cluster":   {info: infoHook{text: "# Server\r\nredis_mode:cluster\r\n"}, scriptCalls: mixedCalls},
+	"Valkey cluster":  {info: infoHook{text: "# Server\r\nserver_mode:cluster\r\n"}, scriptCalls: mixedCalls},
+	"only a run_id":   {info: infoHook{text: "# Server\r\nrun_id:1\r\n"}, scriptCalls: mixedCalls},
+	"INFO is refused": {info: refusesInfo, scriptCalls: mixedCalls},
+}
+
 func TestBatchIsOneScriptCallOnlyForAStandaloneServer(t *testing.T) {
-	tests := []struct {
-		name string
-		info infoHook
-		want int
-	}{
-		{name: "Redis", info: infoHook{text: "# Server\r\nredis_mode:standalone\r\n"}, want: 1},
-		{name: "Valkey", info: infoHook{text: "# Server\r\nserver_mode:standalone\r\n"}, want: 1},
-		{name: "Redis cluster", info: infoHook{text: "# Server\r\nredis_mode:cluster\r\n"}, want: mixedCalls},
-		{name: "Valkey cluster", info: infoHook{text: "# Server\r\nserver_mode:cluster\r\n"}, want: mixedCalls},
-		{name: "only a run_id", info: infoHook{text: "# Server\r\nrun_id:1\r\n"}, want: mixedCalls},
-		{name: "INFO is refused", info: refusesInfo, want: mixedCalls},
-	}
-	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) {
+	for name, tt := range serverModes {
+		t.Run(name, func(t *testing.T) {
 			withFixture(t, defaultOptions, func(f *fixture) {
 				f.client.AddHook(tt.info)
 				f.warmUp()
 
-				assert.Equal(f, tt.want, f.scriptCallsOfBatch(), "on the same connection")
+				assert.Equal(f, tt.scriptCalls, f.scriptCallsOfBatch(), "on the same connection")
 
 				time.Sleep(2 * keepTime)
 
-				assert.Equal(f, tt.want, f.scriptCallsOfBatch(), "on a newly borrowed connection")
+				assert.Equal(f, tt.scriptCalls, f.scriptCallsOfBatch(), "on a newly borrowed connection")
 			})
 		})
 	}
+}
+
+func TestFirstBatchFollowsTheModeThatTheStartupCheckFound(t *testing.T) {
+	for name, tt := range serverModes {
+		t.Run(name, func(t *testing.T) {
+			withFixture(t, defaultOptions, func(f *fixture) {
+				f.forgetMode()
+				f.client.AddHook(tt.info)
+
+				f.probeScript()
+
+				assert.Equal(f, tt.scriptCalls, f.scriptCallsOfBatch())
+			})
+		})
+	}
+}
+
+func TestFailedCheckKeepsTheKnownMode(t *testing.T) {
+	withFixture(t, defaultOptions, func(f *fixture) {
+		heal := f.link.Break(simredis.Fault{Refuses: true})
+		f.probeScript()
+		heal()
+
+		assert.Equal(f, 1, f.scriptCallsOfBatch())
+	})
 }
 
 // While an address is being moved, one lane may reach a proxy and another the former server.
