@@ -15,10 +15,10 @@
 //     batch. All Redis values for a server share an endpoint, which holds the go-redis client.
 //  5. The worker borrows a connection from the pool and sends the batch as a single invocation of
 //     the Lua script in scripts/. A server that has not reported that it is standalone may shard,
-//     so it gets a pipeline with one invocation per request instead. So do wrapped clients and
-//     cluster clients, which cannot lend connections. A large batch of slow extensions takes several
-//     invocations, and read-only requests do not use this script. See exchange.go for all the cases
-//     in which a call is retried.
+//     so it gets a pipeline with one invocation per request instead. So does a server that has
+//     answered CROSSSLOT, as do wrapped clients and cluster clients, which cannot lend connections.
+//     A large batch of slow extensions takes several invocations, and read-only requests do not use
+//     this script. See exchange.go for all the cases in which a call is retried.
 //  6. The worker stores a [Reply] in each call, and the lane delivers it to the call's [Receiver].
 //
 // A master receives the requests for a given lock in order, except for slow extensions and

@@ -57,6 +57,9 @@ type inspection struct {
 	// until then.
 	standalone atomic.Bool
 
+	// refusesCombined is true once the server has answered a combined call with CROSSSLOT.
+	refusesCombined atomic.Bool
+
 	// runID is the hash that [Redis.RunIDHash] returns.
 	runID atomic.Uint32
 }

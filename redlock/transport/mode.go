@@ -14,7 +14,7 @@ import (
 // contradicted the master's last known mode. The script may have run on the wrong server.
 var errCombined = errors.New("it no longer reports that it is a standalone server, or now refuses INFO, so this reply does not count")
 
-// isStandalone reports whether an INFO reply comes from a server that stores all keys itself.
+// isStandalone reports whether an INFO reply comes from a server that calls itself standalone.
 func isStandalone(info string) bool {
 	return cmp.Or(infoField(info, "redis_mode"), infoField(info, "server_mode")) == "standalone"
 }
@@ -29,8 +29,12 @@ func (w *worker) mayCombine() bool {
 }
 
 // split divides a batch into parts, one for each script call.
+//
+// Some servers shard but call themselves standalone, and refuse a call whose keys span slots. After
+// one such refusal, combining would only waste round trips. Combining is still safe, so mayCombine
+// ignores the refusal, and a combined call that has succeeded in the meantime counts.
 func (w *worker) split(batch []Call) [][]Call {
-	if w.mayCombine() {
+	if w.mayCombine() && !w.inspection.refusesCombined.Load() {
 		return splitByCost(batch)
 	}
 	return splitByCall(batch)

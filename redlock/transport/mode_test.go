@@ -17,6 +17,8 @@ import (
 // mixedCalls is the number of requests that fixture.addMixedCalls adds.
 const mixedCalls = 5
 
+const crossSlot = "CROSSSLOT Keys in request don't hash to the same slot"
+
 var refusesInfo = infoHook{err: scriptError("NOPERM no info")}
 
 // scriptCallsOfBatch sends requests for several locks, and returns how many scripts the server ran.
@@ -171,6 +173,50 @@ func TestDetourCombinesExtensionsOnlyForAStandaloneServer(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A refusal for any other reason may concern only one key, so later batches can succeed.
+func TestBatchIsNoLongerCombinedOnlyAfterCrossSlot(t *testing.T) {
+	tests := map[string]struct {
+		refusal     string
+		scriptCalls int
+	}{
+		"CROSSSLOT":     {refusal: crossSlot, scriptCalls: mixedCalls},
+		"ERR CROSSSLOT": {refusal: "ERR " + crossSlot, scriptCalls: mixedCalls},
+		"a denied key":  {refusal: deniedKey, scriptCalls: 1},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			withFixture(t, defaultOptions, func(f *fixture) {
+				f.refuse("refused", tt.refusal, once)
+				f.addExtension("refused")
+				f.addMixedCalls()
+				f.sendAndCheck()
+
+				assert.Equal(f, tt.scriptCalls, f.scriptCallsOfBatch(), "on the same connection")
+
+				time.Sleep(2 * keepTime)
+				f.probeScript()
+
+				assert.Equal(f, tt.scriptCalls, f.scriptCallsOfBatch(), "after a check, on a newly borrowed connection")
+			})
+		})
+	}
+}
+
+// The server accepts a combined call if its locks happen to share a slot. Here the batch needs two
+// script calls, and the server refuses only the first.
+func TestCombinedCallCountsAlthoughAnotherGotCrossSlot(t *testing.T) {
+	withFixture(t, defaultOptions, func(f *fixture) {
+		f.refuse("refused", crossSlot, once)
+		f.warmUp()
+		f.addExtension("refused")
+		for len(f.batch) < maxBatch+mixedCalls {
+			f.addMixedCalls()
+		}
+
+		f.sendAndCheck()
+	})
 }
 
 // A copy for each request would be megabytes, and could take longer than a short TTL's timeout.
