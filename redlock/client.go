@@ -236,6 +236,10 @@ func (c *Client) TryAcquire(ctx context.Context, name string, opts ...Option) (*
 // unprotected. If f nevertheless returned nil, the error matches [ErrFinishedLate] as well. None of
 // these errors means that the work was rolled back.
 //
+// An error that matches [context.Canceled] need not mean a shutdown, because f usually returns that
+// error when the lock expires or is lost. To decide whether to stop, check your own ctx.Err(). If the
+// work can outlast the lease, pass [WithAutoExtend] or a longer [WithTTL].
+//
 // The client always notices when its own lease expires, but it does not learn that the masters have
 // lost its keys until its next request. A loss first discovered by the release is reported to
 // [Trace].Released (and therefore logged by [LogTrace]), and Do may still return nil.
@@ -279,10 +283,21 @@ func (c *Client) do(ctx context.Context, name string, f func(ctx context.Context
 		}
 	}()
 	err = f(l.Context(), l)
-	if lost = l.Err(); errors.Is(lost, ErrReleased) {
-		lost = nil
+	return true, withoutOutcome(err), l.loss()
+}
+
+// loss returns why the lock has expired or been lost, or nil if it is valid or was released. If the
+// work simply outlasted the lease, the error names the remedies.
+func (l *Lock) loss() error {
+	err := l.Err()
+	if errors.Is(err, ErrReleased) {
+		return nil
 	}
-	return true, withoutOutcome(err), lost
+	ranOut := errors.Is(err, ErrExpired) && l.grant.lease.LastFailure(nil) == nil
+	if ranOut && !l.grant.claim.settings.autoExtend {
+		return fmt.Errorf("%w (for longer work, pass WithAutoExtend or a longer WithTTL)", err)
+	}
+	return err
 }
 
 // Close shuts down the client. Release your locks first: the client stops extending them, so their

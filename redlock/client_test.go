@@ -1,10 +1,12 @@
 package redlock_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"runtime"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -97,6 +99,57 @@ func TestDoReturnsAnErrorIfTheLockWasLost(t *testing.T) {
 					require.ErrorIs(t, err, test.returned)
 				}
 				assertOutcome(t, err, test.wantOutcome)
+			})
+		}
+	}
+}
+
+const expiryHint = "pass WithAutoExtend or a longer WithTTL"
+
+func TestDoNamesTheRemediesOnlyIfALeaseSimplyRunsOut(t *testing.T) {
+	runOut := func(m *memoryMasters, _ *redlock.Lock) { m.clock.Advance(time.Hour) }
+	extendThen := func(prepare func(*memoryMasters)) func(*memoryMasters, *redlock.Lock) {
+		return func(m *memoryMasters, l *redlock.Lock) {
+			m.clock.Advance(time.Second) // Extend sends nothing while the lease is still full
+			prepare(m)
+			l.Extend(context.Background())
+			runOut(m, l)
+		}
+	}
+	tests := map[string]struct {
+		opts     []redlock.Option
+		work     func(*memoryMasters, *redlock.Lock)
+		loss     error // ErrExpired if nil
+		wantHint bool
+	}{
+		"the default TTL":    {work: runOut, wantHint: true},
+		"a reader":           {opts: []redlock.Option{redlock.WithShared()}, work: runOut, wantHint: true},
+		"a minimum hold":     {opts: []redlock.Option{redlock.WithMinHold(time.Minute)}, work: runOut, wantHint: true},
+		"after an extension": {work: extendThen(func(*memoryMasters) {}), wantHint: true},
+
+		"an extension without a quorum": {work: extendThen(func(m *memoryMasters) { m.setFault(failOn(errDown, 0, 1, 2)) })},
+		"an extension without the key":  {work: extendThen(func(m *memoryMasters) { m.deleteOnAll("lock") })},
+		"lost to a rival":               {work: loseLockWith[redlock.ErrLost], loss: redlock.ErrLost},
+		"the limit of WithAutoExtend":   {opts: []redlock.Option{redlock.WithAutoExtend(time.Minute)}, work: runOut},
+	}
+	for name, test := range tests {
+		for _, returned := range []error{nil, context.Canceled} {
+			t.Run(fmt.Sprintf("%s/the function returns %v", name, returned), func(t *testing.T) {
+				m, client := clientInMemory(t)
+				var cause error
+
+				err := client.Do(t.Context(), "lock", func(ctx context.Context, l *redlock.Lock) error {
+					test.work(m, l)
+					require.Error(t, ctx.Err())
+					cause = context.Cause(ctx)
+					return returned
+				}, test.opts...)
+
+				require.ErrorIs(t, err, cmp.Or(test.loss, redlock.ErrExpired))
+				require.ErrorIs(t, err, cmp.Or(returned, redlock.ErrFinishedLate))
+				require.ErrorIs(t, err, cause)
+				assert.Equal(t, test.wantHint, strings.Contains(err.Error(), expiryHint), "hint in: %v", err)
+				assert.NotContains(t, cause.Error(), expiryHint, "the harness's report prints the lock's own error")
 			})
 		}
 	}

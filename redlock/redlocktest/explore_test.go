@@ -391,6 +391,20 @@ func TestExploreReportsAnErrorFromCheck(t *testing.T) {
 	assert.Contains(t, report.Errors, "Check fails: ")
 }
 
+// A forced pause made the lease expire, so a longer one would not help.
+func TestExploreLeavesTheLeaseLengthAndItsRemediesOutOfItsReport(t *testing.T) {
+	s := newScenario(unguarded, unguarded)
+	s.Check = func(errA, _ error) error { return errA }
+	s.Replay = "pause-A3-B3"
+
+	report := explore(t, s)
+
+	const expired = `redlock: lock "x": lease expired; the function has finished`
+	assert.Contains(t, report.Errors, "A returns an error: "+expired)
+	assert.Contains(t, report.Errors, "Check fails: "+expired)
+	assert.NotContains(t, report.Errors, "WithAutoExtend")
+}
+
 func TestExploreRefusesATestThatCannotFail(t *testing.T) {
 	tests := []struct {
 		name       string

@@ -249,7 +249,7 @@ func (e *explorer) runSerialOrders(mode serialMode) (runs []*run, err error) {
 func (e *explorer) verdict(r *run) string {
 	if e.Check != nil {
 		if r.checked != nil {
-			return fmt.Sprintf("Check fails: %v", r.checked)
+			return "Check fails: " + describeError(r.checked)
 		}
 		return ""
 	}

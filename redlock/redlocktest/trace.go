@@ -24,14 +24,18 @@ func (r *run) record(p *Process, text string) *line {
 	return r.trace[len(r.trace)-1]
 }
 
-// leaseLength matches an error detail that would be confusing, because Explore overrides the TTL.
-var leaseLength = regexp.MustCompile(`: it was not extended for [\dhms.]+`)
+// leaseLength matches an error's lease duration, and the advice to lengthen it that Do adds. Both
+// would be confusing, because Explore overrides the TTL and forces the expiry.
+var leaseLength = regexp.MustCompile(`: it was not extended for [\dhms.]+( \(for longer work, [^)]*\))?`)
+
+// describeError formats an error that may come from a call.
+func describeError(err error) string { return leaseLength.ReplaceAllString(err.Error(), "") }
 
 func (r *run) recordReturn(p *Process) {
 	switch {
 	case p.Client == nil: // the network is not a call; see sendLater
 	case p.err != nil:
-		r.record(p, "returns an error: "+leaseLength.ReplaceAllString(p.err.Error(), ""))
+		r.record(p, "returns an error: "+describeError(p.err))
 	case p.observed != nil:
 		r.record(p, fmt.Sprintf("returns nil after observing %+v", p.observed))
 	default:
