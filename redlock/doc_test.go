@@ -1,0 +1,21 @@
+package redlock_test
+
+import (
+	"os/exec"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// If any struct in the package embeds error, go doc takes error for one of the package's types. A
+// function that returns a *Client and an error then seems to construct two types, and is listed
+// under neither.
+func TestGoDocListsTheConstructorsOfClient(t *testing.T) {
+	out, err := exec.Command("go", "doc", ".", "Client").CombinedOutput()
+	require.NoError(t, err, "%s", out)
+
+	for _, constructor := range []string{"Connect", "New", "NewOver"} {
+		assert.Regexp(t, `(?m)^func `+constructor+`\(`, string(out))
+	}
+}
