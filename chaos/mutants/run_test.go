@@ -18,9 +18,6 @@ import (
 	_ "github.com/quorumlock/quorumlock/chaos/sim" // so that a change of what is mutated runs the test again
 )
 
-// root is the repository's root folder.
-const root = "../.."
-
 // A mutant is a deliberate bug. The program in ./hunt simulates random schedules of clients and faults
 // until a property is violated, and a search is one of its ways to generate them. It must catch each
 // mutant with the property in Mutant.Caught, and the seed that it reports must reproduce the finding.
@@ -89,12 +86,10 @@ func formatFindings(caught map[string]*finding) string {
 // buildHunt compiles the hunt with all mutants in it, each behind its switch.
 func buildHunt(t *testing.T) (binary string) {
 	t.Helper()
-	overlay, err := mutants.ApplySwitched(root, mutants.All()...)
-	require.NoError(t, err)
-	_, err = os.ReadDir("hunt") // so that a change there invalidates go test's cache
+	_, err := os.ReadDir("hunt") // so that a change there invalidates go test's cache
 	require.NoError(t, err)
 
-	binary, err = overlay.Build(t.Context(), "./hunt", t.TempDir())
+	binary, err = overlayForHunt(t).Build(t.Context(), "./hunt", t.TempDir())
 	require.NoError(t, err)
 	return binary
 }
