@@ -21,8 +21,9 @@ import (
 type queuedRequest struct {
 	method    string
 	token     string
-	exclusive bool // from the holder of an exclusive lock, rather than a shared one
-	canceled  bool // after 1 s
+	shared    string // the Fencing-Token-Shared header, if it differs from token
+	exclusive bool   // from the holder of an exclusive lock, rather than a shared one
+	canceled  bool   // after 1 s
 
 	wantEnd    time.Duration // when the response is complete, counted from the arrival
 	wantStatus int           // 200 if zero
@@ -39,7 +40,7 @@ func (r queuedRequest) build(t *testing.T) *http.Request {
 	req := newRequest(r.token).WithContext(ctx)
 	req.Method = r.method
 	if !r.exclusive {
-		req.Header.Set("Fencing-Token-Shared", r.token)
+		req.Header.Set("Fencing-Token-Shared", cmp.Or(r.shared, r.token))
 	}
 	return req
 }
@@ -61,6 +62,13 @@ func TestHandlerGivesRequestsTheirTurns(t *testing.T) {
 			{method: "HEAD", token: "33", exclusive: true, wantEnd: 20 * time.Second},
 			{method: "GET", token: "33", wantEnd: 30 * time.Second},
 			{method: "GET", token: "33", exclusive: true, wantEnd: 40 * time.Second},
+		}},
+		// Such a header is left over from another lock, for example in a request that is forwarded.
+		{name: "reads whose shared header has another token run alone", requests: []queuedRequest{
+			{method: "GET", token: "33", shared: "32", wantEnd: 10 * time.Second},
+			{method: "GET", token: "33", shared: "32", wantEnd: 20 * time.Second},
+			{method: "GET", token: "33", shared: "34", wantEnd: 30 * time.Second},
+			{method: "GET", token: "33", wantEnd: 40 * time.Second},
 		}},
 		{name: "other methods run alone", requests: []queuedRequest{
 			{method: "PUT", token: "33", wantEnd: 10 * time.Second},

@@ -248,3 +248,28 @@ func TestBatchSendsTheScriptsSourceOnce(t *testing.T) {
 		}
 	}
 }
+
+// The client retries each request of a refused batch individually. The refusing hook keeps the
+// combined call from the server, so every copy that arrives belongs to a retry.
+func TestRetriesOfARefusedBatchSendTheScriptsSourceOnlyIfNeeded(t *testing.T) {
+	moments := map[string]struct {
+		reach  func(*fixture)
+		copies int
+	}{
+		"the server has the script": {reach: (*fixture).warmUp, copies: 0},
+		"at startup":                {reach: func(*fixture) {}, copies: 1},
+		"after the startup check":   {reach: (*fixture).probeScript, copies: 1},
+	}
+	for name, moment := range moments {
+		t.Run(name, func(t *testing.T) {
+			withFixture(t, defaultOptions, func(f *fixture) {
+				f.refuse("refused", deniedKey, once)
+				moment.reach(f)
+				f.addMixedCalls()
+				f.addExtension("refused")
+
+				assert.Equal(f, moment.copies, f.sourcesDuring(f.sendAndCheck), "copies of the source")
+			})
+		})
+	}
+}
