@@ -237,8 +237,7 @@ func (c *Client) TryAcquire(ctx context.Context, name string, opts ...Option) (*
 // these errors means that the work was rolled back.
 //
 // An error that matches [context.Canceled] need not mean a shutdown, because f usually returns that
-// error when the lock expires or is lost. To decide whether to stop, check your own ctx.Err(). If the
-// work can outlast the lease, pass [WithAutoExtend] or a longer [WithTTL].
+// error when the lock expires or is lost. To decide whether to stop, check your own ctx.Err().
 //
 // The client always notices when its own lease expires, but it does not learn that the masters have
 // lost its keys until its next request. A loss first discovered by the release is reported to

@@ -53,8 +53,7 @@ type inspection struct {
 	// batch sends the source instead of the hash.
 	lacksScript atomic.Bool
 
-	// standalone is the mode that the last check or newly borrowed connection found. It is false
-	// until then.
+	// standalone is the mode that a check or a connection found last. It is false until then.
 	standalone atomic.Bool
 
 	// refusesCombined is true once the server has answered a combined call with CROSSSLOT.
