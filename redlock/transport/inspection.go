@@ -110,7 +110,7 @@ func (r *Redis) ProbeScript(ctx context.Context, pipe redis.Pipeliner, key strin
 	info := pipe.Info(ctx, "server")
 	return func() {
 		r.inspection.lacksScript.Store(IsAnswer(probe.Err()))
-		if info.Err() == nil {
+		if !noConnection(info.Err()) {
 			r.inspection.standalone.Store(isStandalone(info.Val()))
 		}
 	}

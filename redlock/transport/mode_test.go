@@ -106,16 +106,18 @@ func TestBatchIsOneScriptCallOnlyForAStandaloneServer(t *testing.T) {
 
 func TestFirstBatchFollowsTheModeThatTheStartupCheckFound(t *testing.T) {
 	for name, tt := range serverModes {
-		t.Run(name, func(t *testing.T) {
-			withFixture(t, defaultOptions, func(f *fixture) {
-				f.forgetMode()
-				f.client.AddHook(tt.info)
+		for before, wasStandalone := range map[string]bool{"a new client": false, "formerly standalone": true} {
+			t.Run(name+", "+before, func(t *testing.T) {
+				withFixture(t, defaultOptions, func(f *fixture) {
+					f.master.inspection.standalone.Store(wasStandalone)
+					f.client.AddHook(tt.info)
 
-				f.probeScript()
+					f.probeScript()
 
-				assert.Equal(f, tt.scriptCalls, f.scriptCallsOfBatch())
+					assert.Equal(f, tt.scriptCalls, f.scriptCallsOfBatch())
+				})
 			})
-		})
+		}
 	}
 }
 
