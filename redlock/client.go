@@ -282,21 +282,14 @@ func (c *Client) do(ctx context.Context, name string, f func(ctx context.Context
 		}
 	}()
 	err = f(l.Context(), l)
-	return true, withoutOutcome(err), l.loss()
-}
-
-// loss returns why the lock has expired or been lost, or nil if it is valid or was released. If the
-// work simply outlasted the lease, the error names the remedies.
-func (l *Lock) loss() error {
-	err := l.Err()
-	if errors.Is(err, ErrReleased) {
-		return nil
+	lost = l.Err()
+	simplyRanOut := !l.grant.claim.settings.autoExtend && !l.grant.extender.unconfirmed.Load()
+	if errors.Is(lost, ErrReleased) {
+		lost = nil
+	} else if errors.Is(lost, ErrExpired) && simplyRanOut {
+		lost = fmt.Errorf("%w (for longer work, pass WithAutoExtend or a longer WithTTL)", lost)
 	}
-	ranOut := errors.Is(err, ErrExpired) && l.grant.lease.LastFailure(nil) == nil
-	if ranOut && !l.grant.claim.settings.autoExtend {
-		return fmt.Errorf("%w (for longer work, pass WithAutoExtend or a longer WithTTL)", err)
-	}
-	return err
+	return true, withoutOutcome(err), lost
 }
 
 // Close shuts down the client. Release your locks first: the client stops extending them, so their

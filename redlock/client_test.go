@@ -155,6 +155,32 @@ func TestDoNamesTheRemediesOnlyIfALeaseSimplyRunsOut(t *testing.T) {
 	}
 }
 
+// The lease expires before the masters reply, so the lock's own error cannot name that failure.
+func TestDoNamesNoRemedyIfAnExtensionIsStillUnanswered(t *testing.T) {
+	extenders := map[string]func(*redlock.Lock){
+		"the function extends":      func(l *redlock.Lock) { l.Extend(context.Background()) },
+		"another goroutine extends": func(l *redlock.Lock) { go l.Extend(context.Background()) },
+	}
+	for name, extend := range extenders {
+		t.Run(name, inBubble(func(t *testing.T) {
+			m, client := clientInMemory(t)
+			m.delayAll(defaultMasterTimeout / 2)
+
+			_, err := m.measure(t, 10*time.Millisecond, func() error {
+				return client.Do(t.Context(), "lock", func(ctx context.Context, l *redlock.Lock) error {
+					m.clock.Sleep(ctx, l.Remaining()-defaultMasterTimeout/4)
+					extend(l)
+					<-ctx.Done()
+					return ctx.Err()
+				})
+			})
+
+			require.ErrorIs(t, err, redlock.ErrExpired)
+			assert.NotContains(t, err.Error(), expiryHint)
+		}))
+	}
+}
+
 func TestDoCancelsItsContextWithTheCallers(t *testing.T) {
 	type key struct{}
 	m := newMemoryMasters(5)

@@ -393,7 +393,11 @@ func TestExploreReportsAnErrorFromCheck(t *testing.T) {
 
 // A forced pause made the lease expire, so a longer one would not help.
 func TestExploreLeavesTheLeaseLengthAndItsRemediesOutOfItsReport(t *testing.T) {
-	s := newScenario(unguarded, unguarded)
+	reportsItsError := func(ctx context.Context, s service) error {
+		err := unguarded(ctx, s)
+		return s.Step(ctx, "REPORT", func(context.Context) error { return err })
+	}
+	s := newScenario(reportsItsError, unguarded)
 	s.Check = func(errA, _ error) error { return errA }
 	s.Replay = "pause-A3-B3"
 

@@ -54,7 +54,7 @@ const errorPrefix = "error: "
 // note records a step's result in the trace.
 func (r *run) note(s *step, result string, err error) {
 	if err != nil {
-		result = errorPrefix + err.Error()
+		result = errorPrefix + describeError(err)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
