@@ -169,19 +169,6 @@ func (m *masterWithUsers) saveUsers() {
 	}
 }
 
-func (m *masterWithUsers) startFromFiles() {
-	m.t.Helper()
-	config, err := os.ReadFile(m.configFile())
-	require.NoError(m.t, err)
-	m.start(string(config))
-}
-
-func (m *masterWithUsers) restart() {
-	m.t.Helper()
-	m.stop()
-	m.startFromFiles()
-}
-
 // version returns a key of replaysAsDefaultUser. Valkey also reports a redis_version, but before its own.
 func (m *masterWithUsers) version() string {
 	m.t.Helper()

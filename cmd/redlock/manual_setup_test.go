@@ -157,6 +157,7 @@ type documentedServer struct {
 	addr, folder string
 	admin        *redis.Client
 	process      *child.Process
+	logFile      string // of the latest start
 }
 
 // newDocumentedServer reserves a port and a folder for a server, but does not start it.
@@ -180,11 +181,11 @@ func (s *documentedServer) configFile() string { return filepath.Join(s.folder, 
 func (s *documentedServer) start(config string, flags ...string) {
 	s.t.Helper()
 	file := s.configFile()
-	log := filepath.Join(s.t.TempDir(), "log")
+	s.logFile = filepath.Join(s.t.TempDir(), "log")
 	require.NoError(s.t, os.WriteFile(file, []byte(strings.ReplaceAll(config, "/var/lib/redis", s.folder)), 0o600))
 	host, port, _ := net.SplitHostPort(s.addr)
 	args := slices.Concat([]string{file}, flags, []string{
-		"--bind", host, "--port", port, "--dir", s.folder, "--logfile", log,
+		"--bind", host, "--port", port, "--dir", s.folder, "--logfile", s.logFile,
 	})
 
 	process, err := child.Start(exec.Command(testenv.RedisServer(s.t), args...))
@@ -192,7 +193,7 @@ func (s *documentedServer) start(config string, flags ...string) {
 	s.t.Cleanup(func() { process.Kill(bounded(s.t)) })
 	s.process = process
 	eventually(s.t, "the server is ready", func() bool {
-		text, _ := os.ReadFile(log) // may not exist yet
+		text, _ := os.ReadFile(s.logFile) // may not exist yet
 		require.False(s.t, process.Ended(), "the server exited; configuration:\n%s\nlog:\n%s", config, text)
 		const serverReady, sentinelReady = "Ready to accept", "+monitor"
 		return strings.Contains(string(text), serverReady) || strings.Contains(string(text), sentinelReady)
@@ -204,6 +205,31 @@ func (s *documentedServer) stop() {
 	s.t.Helper()
 	require.NoError(s.t, s.process.Signal(syscall.SIGTERM))
 	<-s.process.Done()
+}
+
+// startFromFiles starts the server with the configuration that is in its folder.
+func (s *documentedServer) startFromFiles() {
+	s.t.Helper()
+	s.start(s.readFile(s.configFile()))
+}
+
+// restart restarts a master or a replica. After a full sync, a replica refuses to shut down until it has written a new
+// append-only file, so restart waits for that.
+func (s *documentedServer) restart() {
+	s.t.Helper()
+	eventually(s.t, "the append-only file is written", func() bool {
+		info := s.do("INFO persistence")
+		return strings.Contains(info, "aof_rewrite_in_progress:0") && strings.Contains(info, "aof_rewrite_scheduled:0")
+	})
+	s.stop()
+	s.startFromFiles()
+}
+
+func (s *documentedServer) readFile(path string) string {
+	s.t.Helper()
+	text, err := os.ReadFile(path)
+	require.NoError(s.t, err)
+	return string(text)
 }
 
 // do sends a command as the administrator, and returns the reply.

@@ -5,8 +5,6 @@ package main
 import (
 	"context"
 	"crypto/rand"
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -276,7 +274,5 @@ func (s *documentedServer) enter(commands []string) {
 // with a newline.
 func (s *documentedServer) restartSentinel(extraLines ...string) {
 	s.stop()
-	saved, err := os.ReadFile(filepath.Join(s.folder, "server.conf"))
-	require.NoError(s.t, err)
-	s.start(string(saved)+strings.Join(extraLines, ""), "--sentinel")
+	s.start(s.readFile(s.configFile())+strings.Join(extraLines, ""), "--sentinel")
 }

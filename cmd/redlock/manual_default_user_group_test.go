@@ -1,0 +1,234 @@
+//go:build unix && long
+
+package main
+
+import (
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
+)
+
+// These tests follow "The default user" in masters-reference.md on a running Sentinel group, whose replicas and
+// Sentinels log in as a default user without a password. A connection outlives a change of password, so a mistake
+// shows only after a link has dropped.
+
+const defaultUserWithoutPassword = "user default on nopass ~* +@all"
+
+func TestDefaultUserStepsKeepAGroupAvailable(t *testing.T) {
+	t.Parallel()
+	g := startGroupWithoutPassword(t)
+	running := g.connect()
+
+	for _, change := range g.documentedChanges() {
+		for _, s := range change.servers {
+			change.apply(s)
+		}
+
+		g.dropLinks()
+		g.awaitLinks(change.text)
+		g.assertLockingWorks(running)
+	}
+
+	g.requireRestartsAndFailoverWork()
+}
+
+// upgrading.md sends an operator who has already set the password to the first step.
+func TestDefaultUsersFirstStepRepairsAGroupThatSkippedIt(t *testing.T) {
+	t.Parallel()
+	g := startGroupWithoutPassword(t)
+	changes := g.documentedChanges()
+	firstOfSecondStep := slices.IndexFunc(changes, func(c groupChange) bool { return strings.HasPrefix(c.text, "ACL") })
+	g.applyAll(changes[firstOfSecondStep:])
+	g.dropLinks()
+	g.awaitRefusedReplica()
+	g.awaitRefusedSentinel()
+
+	g.applyAll(changes[:firstOfSecondStep])
+
+	g.requireRestartsAndFailoverWork()
+}
+
+func TestDefaultUserStepsBreakAGroupIfAPreparationIsLeftOut(t *testing.T) {
+	t.Parallel()
+	tests := map[string]struct {
+		stopBefore string // the links drop before this change, or else after the last
+		restarts   bool   // a replica restarts
+		await      func(*groupWithUsers)
+	}{
+		"SENTINEL SET":          {await: (*groupWithUsers).awaitRefusedSentinel},
+		"CONFIG SET masteruser": {stopBefore: "ACL SETUSER", await: (*groupWithUsers).awaitRefusedReplica},
+		"CONFIG SET masterauth": {await: (*groupWithUsers).awaitRefusedReplica},
+		"masterauth":            {restarts: true, await: (*groupWithUsers).awaitRefusedReplica},
+	}
+	for leftOut, test := range tests {
+		t.Run(leftOut, func(t *testing.T) {
+			t.Parallel()
+			g := startGroupWithoutPassword(t)
+			for _, change := range g.documentedChanges() {
+				if test.stopBefore != "" && strings.HasPrefix(change.text, test.stopBefore) {
+					break
+				}
+				if !strings.HasPrefix(change.text, leftOut) {
+					g.applyAll([]groupChange{change})
+				}
+			}
+
+			g.dropLinks()
+			if test.restarts {
+				g.replicas[0].restart()
+			}
+
+			test.await(g)
+		})
+	}
+}
+
+// A groupWithUsers is a Sentinel group whose master and replicas also have the user admin, whom the steps do not affect.
+type groupWithUsers struct {
+	*documentedGroup
+	replicas []*documentedServer
+}
+
+// startGroupWithoutPassword starts the group of one-redis.md, but with defaultUserWithoutPassword.
+func startGroupWithoutPassword(t *testing.T) *groupWithUsers {
+	t.Helper()
+	g := &groupWithUsers{documentedGroup: &documentedGroup{t: t, master: newDocumentedServer(t)}}
+	g.replicas = []*documentedServer{newDocumentedServer(t), newDocumentedServer(t)}
+	adminPasswords := regexp.MustCompile(`(?m)^.*ADMIN_PASSWORD\n`)
+	adapt := func(config string) string {
+		return strings.ReplaceAll(adminPasswords.ReplaceAllString(config, ""), "10.0.0.1 6379", hostAndPort(g.master.addr))
+	}
+
+	replicaConfig := defaultUserWithoutPassword + "\nuser admin on >secret ~* &* +@all\nrepl-diskless-sync-delay 0\n" +
+		adapt(configInPage(t, "masters.md", "bind")+configInPage(t, "one-redis.md", "masterauth"))
+	masterConfig, _, _ := strings.Cut(replicaConfig, "replicaof")
+	for _, s := range g.servers() {
+		s.admin = redis.NewClient(&redis.Options{Addr: s.addr, Username: "admin", Password: "secret", ReadTimeout: noTimeout})
+		t.Cleanup(func() { s.admin.Close() })
+	}
+	g.master.start(masterConfig)
+	for _, s := range g.replicas {
+		s.start(replicaConfig)
+	}
+	g.awaitLinks("the start")
+
+	// By default, a split vote delays the failover by six minutes.
+	sentinelConfig := adapt(configInPage(t, "one-redis.md", "port")) + "sentinel failover-timeout mymaster 10000\n"
+	for range 3 {
+		s := newDocumentedServer(t)
+		s.admin = s.anonymous()
+		s.start(sentinelConfig, "--sentinel")
+		g.sentinels = append(g.sentinels, s)
+	}
+	return g
+}
+
+func (g *groupWithUsers) servers() []*documentedServer {
+	return append([]*documentedServer{g.master}, g.replicas...)
+}
+
+// A groupChange is one command or edit of the steps.
+type groupChange struct {
+	text    string // as on the page
+	servers []*documentedServer
+	apply   func(*documentedServer)
+}
+
+// documentedChanges returns the commands and edits of the steps, in the page's order.
+func (g *groupWithUsers) documentedChanges() (changes []groupChange) {
+	steps := readPage(g.t, "docs/operate/masters-reference.md").Section("The default user")
+	_, steps.Text, _ = strings.Cut(steps.Text, "\n1. ")
+	for _, text := range steps.FindAll("`((?:SENTINEL SET|CONFIG SET|ACL SETUSER|masterauth|>|~)[^`]*)`") {
+		change := groupChange{text: text, servers: g.servers(), apply: func(s *documentedServer) { s.do(text) }}
+		switch {
+		case strings.HasPrefix(text, "SENTINEL"):
+			change.servers = g.sentinels
+		case strings.HasPrefix(text, "masterauth"):
+			change.apply = editConfig(`\z`, "\n"+text+"\n")
+		case strings.HasPrefix(text, ">"):
+			change.apply = editConfig(`nopass`, text)
+		case strings.HasPrefix(text, "~"):
+			change.apply = editConfig(`user default .*`, "${0} "+text)
+		}
+		changes = append(changes, change)
+	}
+	return changes
+}
+
+// editConfig returns a function that replaces a pattern in a server's redis.conf.
+func editConfig(pattern, replacement string) func(*documentedServer) {
+	return func(s *documentedServer) {
+		edited := regexp.MustCompile(pattern).ReplaceAllString(s.readFile(s.configFile()), replacement)
+		require.NoError(s.t, os.WriteFile(s.configFile(), []byte(edited), 0o600))
+	}
+}
+
+func (g *groupWithUsers) applyAll(changes []groupChange) {
+	for _, change := range changes {
+		for _, s := range change.servers {
+			change.apply(s)
+		}
+	}
+}
+
+// dropLinks disconnects the replicas and the Sentinels, which must then log in again.
+func (g *groupWithUsers) dropLinks() {
+	for _, s := range g.servers() {
+		s.do("CLIENT KILL USER default")
+	}
+}
+
+// awaitLinks waits until both replicas follow the master, and each Sentinel has reached it again.
+func (g *groupWithUsers) awaitLinks(after string) {
+	g.t.Helper()
+	eventually(g.t, "the replicas and Sentinels log in after "+after, func() bool {
+		followers := strings.Count(g.master.do("INFO replication"), "state=online")
+		// A Sentinel names its connection only once it has logged in.
+		watchers := len(regexp.MustCompile(`name=sentinel-\w+-cmd`).FindAllString(g.master.do("CLIENT LIST"), -1))
+		return followers == len(g.replicas) && watchers == len(g.sentinels)
+	})
+}
+
+func (g *groupWithUsers) awaitRefusedReplica() {
+	g.t.Helper()
+	replica, refusal := g.replicas[0], regexp.MustCompile(`NOAUTH|Unable to AUTH`)
+	eventually(g.t, "the master refuses a replica", func() bool { return refusal.MatchString(replica.readFile(replica.logFile)) })
+}
+
+func (g *groupWithUsers) awaitRefusedSentinel() {
+	g.t.Helper()
+	eventually(g.t, "a Sentinel considers the master down", func() bool {
+		return strings.Contains(g.sentinels[0].do("INFO sentinel"), "down,")
+	})
+}
+
+// requireRestartsAndFailoverWork restarts each Sentinel and server from its own file, and then kills the master.
+// The new master needs the other replica, or it refuses every lock.
+func (g *groupWithUsers) requireRestartsAndFailoverWork() {
+	g.t.Helper()
+	g.awaitLinks("the steps")
+	running := g.connect()
+	for _, s := range g.sentinels {
+		s.restartSentinel()
+	}
+	for _, s := range g.servers() {
+		s.restart()
+		g.awaitLinks("a restart")
+		g.assertLockingWorks(running)
+	}
+
+	eventually(g.t, "doctor accepts the group", g.isHealthy)
+	require.NoError(g.t, g.master.process.Kill(bounded(g.t)))
+	g.assertLockingWorks(running)
+
+	// The former master rejoins as a replica.
+	g.master.startFromFiles()
+	eventually(g.t, "the former master follows the new one", func() bool {
+		return strings.Contains(g.master.do("INFO replication"), "master_link_status:up")
+	})
+}
