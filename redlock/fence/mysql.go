@@ -29,8 +29,8 @@ func (m MySQL) Get(ctx context.Context, db Queryer, key any, token redlock.Token
 }
 
 // GetForUpdate is like [SQL.GetForUpdate]. It protects the transaction's other rows only if no
-// SELECT precedes it (see [Queryer]), and only until an implicit commit, as by TRUNCATE, or a
-// deadlock ends the transaction (see [Table.Guard]).
+// SELECT precedes it (see [Queryer]), and only until an implicit commit, as by TRUNCATE, a deadlock
+// or MariaDB's error 1020 ends the transaction (see [Table.Guard]).
 func (m MySQL) GetForUpdate(ctx context.Context, db Queryer, key any, token redlock.Token, dest ...any) error {
 	r := row{SQL(m), db, key, token}
 	return r.do(ctx, "read", dest, func() error { return r.raise(ctx, dest) })

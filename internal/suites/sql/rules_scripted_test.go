@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/alicebob/miniredis/v2"
+	"github.com/go-sql-driver/mysql"
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/internal/testenv"
@@ -267,6 +269,29 @@ func (b testbed) deadlock(tx *sql.Tx) error {
 func (b testbed) ignoreDeadlock(tx *sql.Tx) error {
 	_ = b.deadlock(tx)
 	return nil
+}
+
+// withSnapshots returns the testbed with MariaDB's default since 11.6.2, which detects write conflicts.
+func (b testbed) withSnapshots() testbed {
+	b.dsn = strings.Replace(b.dsn, "innodb_snapshot_isolation=OFF", "innodb_snapshot_isolation=ON", 1)
+	return b
+}
+
+const finishJob = `UPDATE job SET done = true WHERE id = 1`
+
+// conflict updates a row that a rival has changed since tx's first read, and returns MariaDB's error.
+func (b testbed) conflict(tx *sql.Tx) error {
+	mustExec(b, b.open(), finishJob)
+	_, err := tx.Exec(finishJob)
+	require.ErrorIs(b, err, &mysql.MySQLError{Number: 1020})
+	return err
+}
+
+// repeatConflict repeats the statement, although the server has rolled the transaction back.
+func (b testbed) repeatConflict(tx *sql.Tx) error {
+	_ = b.conflict(tx)
+	_, err := tx.Exec(finishJob)
+	return err
 }
 
 // A leadFunc is leadWorkers, which the guide recommends for parallel workers, or leadWithLeaderCtx.
