@@ -125,6 +125,23 @@ func TestSkippedCronLineKeepsTheBackupOnlyInsideAShell(t *testing.T) {
 	}
 }
 
+// The dump fails. dash reads bash's &> as & and >, so it starts the dump in the background, and continues.
+func TestFlockCommandStopsAfterAFailedStepOnlyInItsOwnShell(t *testing.T) {
+	row := readPage(t, "docs/guide/command.md").Section("Instead of flock")
+	documented := row.Find(`-- (\w+) -c 'a; b'`)
+	for shell, want := range map[string]string{documented: "", "dash": "deleted\n"} {
+		t.Run(shell, func(t *testing.T) {
+			if _, err := exec.LookPath(shell); err != nil {
+				testenv.Missing(t, shell+" is not installed")
+			}
+
+			got := execute(startMasters(t, 1).env(), "run", "--key=backup", longTTL, "--", shell, "-c", "false &> /dev/null && echo deleted")
+
+			assert.Equal(t, want, got.stdout, "stderr: %s", got.stderr)
+		})
+	}
+}
+
 // The report fails once. A second call to redlock, as by a scheduler that retries, is skipped because of the minimum hold.
 func TestFailedJobSucceedsOnlyWithTheDocumentedRetry(t *testing.T) {
 	retry := readPage(t, "docs/guide/command.md").Section("cron").Find(`-- sh -c '(report \|\| .*?)'`)
