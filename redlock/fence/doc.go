@@ -90,6 +90,10 @@
 // context.WithoutCancel(ctx), because ctx is canceled once the lock is no longer held. If the
 // transaction fails, retry it with a fresh timeout, since a pause can use up the old one.
 //
+// Just before the call, return if the lock's own context has an error. Otherwise a holder that
+// resumes after its lease sends a refresh token that the next holder's call has already revoked. A
+// pause just after that check can still repeat the call, so the provider must tolerate a repeat.
+//
 // # If the guard loses its data
 //
 // A guard loses the largest token if its process exits, a backup is restored, a lagging replica is
