@@ -52,6 +52,10 @@ import (
 // the job its own locker with [gocron.WithDistributedJobLocker]. The same applies with
 // [gocron.WithIntervalFromCompletion] and to runs that wait in gocron's queue.
 //
+// Call NewLocker just before you start the scheduler. If Start follows it by more than an eighth of
+// every, or 7.5 s if that is less, each scheduler performs its own first run of a DurationJob. The
+// same happens to a job that is added that late.
+//
 // A job that finishes just before another is due can cancel that job's minimum hold, which lets its
 // run repeat, so give each job its own locker, or use StartElector under WithLimitConcurrentJobs.
 //

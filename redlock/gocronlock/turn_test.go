@@ -88,6 +88,45 @@ func TestLockerRunsADurationJobOncePerInterval(t *testing.T) {
 	}
 }
 
+// The locker measures a job's first tick from its own creation, and takes a late one for a call of RunNow.
+func TestLockerRepeatsOnlyTheFirstRunOfAJobThatStartsLate(t *testing.T) {
+	const machines, every = 3, time.Hour
+	tests := map[string]struct {
+		delay         time.Duration
+		addsJobLate   bool // to a scheduler that has started
+		wantFirstRuns int
+	}{
+		"within 7.5 s":           {delay: 7 * time.Second, wantFirstRuns: 1},
+		"after 7.5 s":            {delay: 8 * time.Second, wantFirstRuns: machines},
+		"a job that comes later": {delay: 8 * time.Second, addsJobLate: true, wantFirstRuns: machines},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				locks, runs := redlocktest.New(t), new(atomic.Int64)
+				for range machines {
+					s, err := gocron.NewScheduler(gocron.WithDistributedLocker(gocronlock.NewLocker(locks.NewClient(), every)))
+					require.NoError(t, err)
+					t.Cleanup(func() { s.Shutdown() })
+					if tt.addsJobLate {
+						s.Start()
+					}
+					time.Sleep(tt.delay)
+					_, err = s.NewJob(gocron.DurationJob(every), gocron.NewTask(func() { runs.Add(1) }), gocron.WithName("report"))
+					require.NoError(t, err)
+					if !tt.addsJobLate {
+						s.Start()
+					}
+					time.Sleep(every/machines - tt.delay)
+				}
+
+				assert.Equal(t, tt.wantFirstRuns, runsDuring(every, runs), "runs in the first interval")
+				assert.Equal(t, 4, runsDuring(4*every, runs), "runs in the next four")
+			})
+		})
+	}
+}
+
 func TestLockerLosesNoRunToAnotherSchedulersTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks, runs := redlocktest.New(t), new(atomic.Int64)
