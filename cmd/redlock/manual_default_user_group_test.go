@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 )
 
@@ -25,9 +24,7 @@ func TestDefaultUserStepsKeepAGroupAvailable(t *testing.T) {
 	running := g.connect()
 
 	for _, change := range g.documentedChanges() {
-		for _, s := range change.servers {
-			change.apply(s)
-		}
+		applyEverywhere(change)
 
 		g.dropLinks()
 		g.awaitLinks(change.text)
@@ -37,18 +34,18 @@ func TestDefaultUserStepsKeepAGroupAvailable(t *testing.T) {
 	g.requireRestartsAndFailoverWork()
 }
 
-// upgrading.md sends an operator who has already set the password to the first step.
+// The password is already set, so upgrading.md advises the commands of the first step afterward.
 func TestDefaultUsersFirstStepRepairsAGroupThatSkippedIt(t *testing.T) {
 	t.Parallel()
 	g := startGroupWithoutPassword(t)
 	changes := g.documentedChanges()
 	firstOfSecondStep := slices.IndexFunc(changes, func(c groupChange) bool { return strings.HasPrefix(c.text, "ACL") })
-	g.applyAll(changes[firstOfSecondStep:])
+	applyEverywhere(changes[firstOfSecondStep:]...)
 	g.dropLinks()
 	g.awaitRefusedReplica()
 	g.awaitRefusedSentinel()
 
-	g.applyAll(changes[:firstOfSecondStep])
+	applyEverywhere(changes[:firstOfSecondStep]...)
 
 	g.requireRestartsAndFailoverWork()
 }
@@ -74,7 +71,7 @@ func TestDefaultUserStepsBreakAGroupIfAPreparationIsLeftOut(t *testing.T) {
 					break
 				}
 				if !strings.HasPrefix(change.text, leftOut) {
-					g.applyAll([]groupChange{change})
+					applyEverywhere(change)
 				}
 			}
 
@@ -104,12 +101,11 @@ func startGroupWithoutPassword(t *testing.T) *groupWithUsers {
 		return strings.ReplaceAll(adminPasswords.ReplaceAllString(config, ""), "10.0.0.1 6379", hostAndPort(g.master.addr))
 	}
 
-	replicaConfig := defaultUserWithoutPassword + "\nuser admin on >secret ~* &* +@all\nrepl-diskless-sync-delay 0\n" +
+	replicaConfig := defaultUserWithoutPassword + "\n" + adminUser + "repl-diskless-sync-delay 0\n" +
 		adapt(configInPage(t, "masters.md", "bind")+configInPage(t, "one-redis.md", "masterauth"))
 	masterConfig, _, _ := strings.Cut(replicaConfig, "replicaof")
 	for _, s := range g.servers() {
-		s.admin = redis.NewClient(&redis.Options{Addr: s.addr, Username: "admin", Password: "secret", ReadTimeout: noTimeout})
-		t.Cleanup(func() { s.admin.Close() })
+		s.useAdminUser()
 	}
 	g.master.start(masterConfig)
 	for _, s := range g.replicas {
@@ -117,8 +113,7 @@ func startGroupWithoutPassword(t *testing.T) *groupWithUsers {
 	}
 	g.awaitLinks("the start")
 
-	// By default, a split vote delays the failover by six minutes.
-	sentinelConfig := adapt(configInPage(t, "one-redis.md", "port")) + "sentinel failover-timeout mymaster 10000\n"
+	sentinelConfig := adapt(configInPage(t, "one-redis.md", "port")) + shortFailoverTimeout
 	for range 3 {
 		s := newDocumentedServer(t)
 		s.admin = s.anonymous()
@@ -168,7 +163,8 @@ func editConfig(pattern, replacement string) func(*documentedServer) {
 	}
 }
 
-func (g *groupWithUsers) applyAll(changes []groupChange) {
+// applyEverywhere finishes each change on all of its servers before the next.
+func applyEverywhere(changes ...groupChange) {
 	for _, change := range changes {
 		for _, s := range change.servers {
 			change.apply(s)

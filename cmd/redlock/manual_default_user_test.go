@@ -120,6 +120,15 @@ func TestStepsForARunningServerKeepAnonymousClientsOut(t *testing.T) {
 	})
 }
 
+// adminUser is the line for an administrator that does not depend on the default user.
+const adminUser = "user admin on >secret ~* &* +@all\n"
+
+// useAdminUser makes do send its commands as adminUser.
+func (s *documentedServer) useAdminUser() {
+	s.admin = redis.NewClient(&redis.Options{Addr: s.addr, Username: "admin", Password: "secret", ReadTimeout: noTimeout})
+	s.t.Cleanup(func() { s.admin.Close() })
+}
+
 // A masterWithUsers has the users default, locks and admin, either in its redis.conf or in an aclfile.
 type masterWithUsers struct {
 	*documentedServer
@@ -132,8 +141,7 @@ func inEachUserFile(t *testing.T, name string, test func(*testing.T, *masterWith
 	for _, file := range []string{"redis.conf", "aclfile"} {
 		t.Run(name+" in "+file, func(t *testing.T) {
 			s := newDocumentedServer(t)
-			s.admin = redis.NewClient(&redis.Options{Addr: s.addr, Username: "admin", Password: "secret", ReadTimeout: noTimeout})
-			defer s.admin.Close()
+			s.useAdminUser()
 			test(t, &masterWithUsers{documentedServer: s, hasACLFile: file == "aclfile"})
 		})
 	}
@@ -150,7 +158,7 @@ func (m *masterWithUsers) writeUsers(defaultUser string) {
 	m.t.Helper()
 	config := configInPage(m.t, "masters.md", "bind")
 	locksUser := regexp.MustCompile(`user locks .*\n`).FindString(config)
-	users := locksUser + defaultUser + "\nuser admin on >secret ~* &* +@all\n"
+	users := locksUser + defaultUser + "\n" + adminUser
 	if m.hasACLFile {
 		file := filepath.Join(m.folder, "users.acl")
 		require.NoError(m.t, os.WriteFile(file, []byte(users), 0o600))

@@ -161,14 +161,15 @@ type documentedGroup struct {
 	credentials string // for the Sentinels, in the URL of new clients
 }
 
+// shortFailoverTimeout is a line for a Sentinel's file. By default, a split vote delays the failover by six minutes.
+const shortFailoverTimeout = "sentinel failover-timeout mymaster 10000\n"
+
 // startOpenGroup starts a group whose Sentinels require no authentication.
 func startOpenGroup(t *testing.T) *documentedGroup {
 	t.Helper()
 	master, config := startReplicatedMaster(t)
 	config = regexp.MustCompile(`(?m)^ +(requirepass|user) .*`).ReplaceAllString(config, "")
-
-	// By default, a split vote delays the failover by six minutes.
-	config += "sentinel failover-timeout mymaster 10000\n"
+	config += shortFailoverTimeout
 	g := &documentedGroup{t: t, master: master}
 	for range 3 {
 		s := newDocumentedServer(t)
