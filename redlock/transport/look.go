@@ -56,7 +56,7 @@ func LastSlotRequest(name string, slots int) Request {
 		key := SlotKey(name, slot)
 		keys = append(keys, key, CounterKey(key))
 	}
-	r.kindKeys = &keys
+	r.kindKeys = keys
 	return r
 }
 
@@ -113,7 +113,7 @@ func (w *worker) look(batch []Call) {
 // addLook adds the commands for an [OpLook] call to pipe. After executing the pipeline, the caller
 // must call setReply to store the result.
 func (w *worker) addLook(pipe redis.Pipeliner, call *Call) (setReply func()) {
-	if keys := call.extraKeys(); keys != nil {
+	if keys := call.kindKeys; keys != nil {
 		last := redis.NewIntCmd(w.ctx, append([]any{"eval", lastSlotScript, len(keys)}, keys...)...)
 		last.SetFirstKeyPos(3)
 		pipe.Process(w.ctx, last)

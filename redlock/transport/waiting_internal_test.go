@@ -19,6 +19,6 @@ func TestLeaveRequestNamesAllSlots(t *testing.T) {
 	new(Masters).prepare(&r)
 
 	for slot := range slots {
-		assert.Contains(t, r.extraKeys(), SlotKey("lock", slot))
+		assert.Contains(t, r.kindKeys, SlotKey("lock", slot))
 	}
 }
