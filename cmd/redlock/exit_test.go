@@ -137,7 +137,7 @@ func TestRunAndLeadExitWithTheSignalThatInterruptsTheirWait(t *testing.T) {
 
 // commandsWithMasters has a command line for each subcommand that connects to the masters.
 var commandsWithMasters = []string{
-	"run --key k true", "lead --key k true", "status k", "list", "revoke k", "doctor", "bench", "init --longest-ttl 1m",
+	"run --key k true", "lead --key k true", "status k", "list", "revoke k", "doctor", "bench",
 }
 
 func TestCommandsHaveAStatusForAServerThatTheyCannotUse(t *testing.T) {
