@@ -127,12 +127,12 @@ func TestCheckNamesARestartAsACauseOnlyIfAMasterSeemsMissing(t *testing.T) {
 	}
 }
 
-// A key from version 0.1 does not identify its client's masters. It may just be left over from a
+// A value without a stamp does not identify its client's masters. It may just be left over from a
 // failed attempt, so only an extension proves that it has a holder.
 func TestHolderReportsAKeyWithoutStampOnlyIfItIsExtended(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t, 3)
-	value := strings.Repeat("ab", 20) // as version 0.1 writes it
+	value := strings.Repeat("ab", 20) // without an owner or a stamp
 	c.run("SET left-over "+value+" PX 600", 0)
 	c.run("SET lock "+value+" PX 600000", 0)
 	client := c.connectToList("ABC", 2)

@@ -46,19 +46,19 @@ func TestAcquireReportsAnOutageOnlyForLocksOnTheDeadShard(t *testing.T) {
 	}
 }
 
-// The ACL of version 0.1 denies access to the waiter list, so a waiter's polls fail. Those failures
+// This ACL denies access to the waiter list, so a waiter's polls fail. Those failures
 // must not make a held lock look like an outage.
 func TestAcquireReportsAHeldLockIfTheUserMayNotPoll(t *testing.T) {
 	c := startServers(t, 3)
 	mustAcquire(t, c.client(), "lock")
-	client := c.clientWithLegacyACL() // authenticates as the user "old"
+	client := c.clientWithNarrowACL() // authenticates as the user "narrow"
 
 	// All three masters deny polls.
 	requireWaitersGetErrHeld(t, client)
 
 	// Master 0 allows polls, master 1 is down, and master 2 still denies them. Neither problem blocks
 	// a quorum alone.
-	c.run("ACL SETUSER old ~{lock}:wait", 0)
+	c.run("ACL SETUSER narrow ~{lock}:wait", 0)
 	c.kill(1)
 	requireWaitersGetErrHeld(t, client)
 }

@@ -48,7 +48,7 @@ func TestStatusKeepsTheTokenAndTheAgeOfARepairedHolder(t *testing.T) {
 	assert.Equal(t, next.Token(), onlyHolder(t, client, "job").Token, "the token of the next holder")
 }
 
-// Earlier versions do not record the token. If the counters differ, the smallest one dates the grant.
+// The masters may lack a record of the token. If the counters differ, the smallest one dates the grant.
 func TestStatusEstimatesTheAgeOfAHolderWithAnUnknownToken(t *testing.T) {
 	c := startMasters(t, 3)
 	client := c.client()

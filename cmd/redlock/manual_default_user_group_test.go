@@ -34,7 +34,7 @@ func TestDefaultUserStepsKeepAGroupAvailable(t *testing.T) {
 	g.requireRestartsAndFailoverWork()
 }
 
-// The password is already set, so upgrading.md advises the commands of the first step afterward.
+// The password is already set, and the operator enters the commands of the first step afterward.
 func TestDefaultUsersFirstStepRepairsAGroupThatSkippedIt(t *testing.T) {
 	t.Parallel()
 	g := startGroupWithoutPassword(t)

@@ -19,8 +19,8 @@ func OwnerOf(value string) string {
 	return owner
 }
 
-// IsRandomPart reports whether text has the form of the random prefix of a lock value. Values
-// written by version 0.1 consist of that prefix alone and are indistinguishable from a SHA-1 hash,
+// IsRandomPart reports whether text has the form of the random prefix of a lock value. A stored
+// value without an owner consists of that prefix alone and is indistinguishable from a SHA-1 hash,
 // so only a matching counter identifies such a key as a lock.
 func IsRandomPart(text string) bool {
 	return len(text) == 40 && strings.Trim(text, "0123456789abcdef") == ""

@@ -9,8 +9,8 @@ import (
 )
 
 // A lock's value starts with 20 hex-encoded bytes. The last 8 are a stamp describing the client's
-// master list, which lets other clients learn about the list from a master at no extra cost. In
-// values written by earlier releases, these bytes are random.
+// master list, which lets other clients learn about the list from a master at no extra cost. In a
+// value without a stamp, these bytes are random.
 const (
 	stampAt    = 12
 	stampSize  = 8

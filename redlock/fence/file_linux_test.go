@@ -91,7 +91,7 @@ func TestReadInAStickyFolderDoesNotLockTheOwnerOut(t *testing.T) {
 			require.ErrorIs(t, reading(file, 31)(), fs.ErrNotExist)
 			require.NoError(t, asUser(t, alice, writing(file, 32)))
 		},
-		"an earlier release has left a record owned by root": func(t *testing.T, _ *fence.File) {
+		"the record is owned by root": func(t *testing.T, _ *fence.File) {
 			createAsAlice(t)
 			require.NoError(t, os.MkdirAll(".report.fence/token", 0o755))
 			require.NoError(t, os.WriteFile(".report.fence/token/31", nil, 0o644))

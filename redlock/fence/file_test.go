@@ -234,7 +234,7 @@ func TestFileRefusesEveryTokenIfItsRecordIsCorrupt(t *testing.T) {
 // Cleanup jobs often delete files that are old or empty.
 func TestRecordInUseLooksNeitherOldNorEmpty(t *testing.T) {
 	file := newReport(t)
-	require.NoError(t, os.Truncate(".report.fence/token/33", 0)) // as earlier releases leave it
+	require.NoError(t, os.Truncate(".report.fence/token/33", 0)) // an empty record is valid
 	aYearAgo := time.Now().AddDate(-1, 0, 0)
 	sixMonthsAgo := aYearAgo.AddDate(0, 6, 0)
 

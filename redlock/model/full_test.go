@@ -8,7 +8,7 @@ import (
 )
 
 // These tests repeat the searches of the other files with larger bounds. In a list of clients, R is
-// a reader, W is a writer, and O is a reader of version 0.3.
+// a reader, W is a writer, and O is a reader that does not mark its entry.
 
 func TestFullLeaseHasOneHolder(t *testing.T) {
 	requireSafe(t, newLease(leaseBounds{clients: 3, ttl: 3}, noLeaseDefect))

@@ -20,7 +20,7 @@ import (
 const (
 	readerRole    = 'R'
 	writerRole    = 'W'
-	oldReaderRole = 'O' // a reader of version 0.3
+	oldReaderRole = 'O' // a reader that does not mark its entry
 )
 
 var roleNames = map[rune]string{readerRole: "reader", writerRole: "writer", oldReaderRole: "old reader"}
@@ -241,7 +241,7 @@ func (r sharingRules) acquire(s *sharing, m *sharingMaster, c int) bool {
 	case m.token > 0 && (m.token == m.counter || r.defect == joinIgnoresCounter):
 		// The reader reuses the last readers' token, because no later token has been counted.
 	case m.marks != 0 && r.clients[c] == readerRole:
-		// A mark keeps the list open, except for readers of version 0.3.
+		// A mark keeps the list open, except for readers that ignore marks.
 	case m.readers != 0:
 		return false // the list is closed
 	case r.defect == firstReaderDoesNotCount && m.counter > 0:

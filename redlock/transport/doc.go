@@ -51,7 +51,4 @@
 //     follow.
 //   - masterTime.mu guards the masters' clock offsets.
 //   - collector.mu guards the replies collected by a call to [Masters.Gather].
-//
-// The legacy*.go files exist only to support version 0.1 clients and deployments, and can be
-// skipped on a first reading.
 package transport

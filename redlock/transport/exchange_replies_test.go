@@ -93,9 +93,9 @@ func TestRefusedKeyFailsOnlyItsOwnCall(t *testing.T) {
 	})
 }
 
-// An ACL that was written for version 0.1 denies access to a lock's wait list, so the client retries
+// This ACL denies access to a lock's wait list, so the client retries
 // the release without that key.
-func TestReleaseWithLegacyPermissionsGetsItsOwnReply(t *testing.T) {
+func TestReleaseWithoutTheWaitListGetsItsOwnReply(t *testing.T) {
 	withPlainAndWrappedClient(t, func(f *fixture) {
 		f.refuse(WaitersKey("old"), deniedKey, always)
 		f.refuse(WaitersKey("old and gone"), deniedKey, always)

@@ -12,7 +12,7 @@ import (
 
 // Measurement tolerances. All but the first are numbers of round trips.
 const (
-	localDelay   = 20 * time.Millisecond // the client's own short pauses, such as one for rivals of version 0.1
+	localDelay   = 20 * time.Millisecond // the client's own short pauses, such as a short gap
 	acquireTrips = 12                    // a handshake, the script's text, and three rounds, each behind another batch
 	requestTrips = 6                     // the same for one round
 	settleTrips  = 8                     // the requests that are still in flight when a call returns
