@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/assert"
 
 	"github.com/quorumlock/quorumlock/redlock"
@@ -34,6 +35,24 @@ func TestFirstTokenIsAboveTheCountersOfStrictMode(t *testing.T) {
 			l := mustAcquire(t, client, test.lock)
 
 			assert.Equal(t, test.want, l.Token())
+		})
+	}
+}
+
+// Strict mode passed its keys through the client's hooks, so they are stored under the prefix.
+func TestFirstTokenIsAboveTheCountersOfStrictModeBehindAHook(t *testing.T) {
+	const floor = 1 << 52
+	for _, name := range []string{"lock", "{}lock"} {
+		t.Run(name, func(t *testing.T) {
+			c := startServers(t, 1)
+			c.set("shop:"+transport.MarkerKey, fmt.Sprint("abc ", floor))
+			c.set("shop:"+transport.SharedCounterKey(name), fmt.Sprint(floor+100))
+			master := open(t, redis.Options{Addr: c.addrs()[0]})
+			master.AddHook(newPrefixHook())
+
+			l := mustAcquire(t, newClient(t, list(master)), name)
+
+			assert.EqualValues(t, floor+101, l.Token())
 		})
 	}
 }
