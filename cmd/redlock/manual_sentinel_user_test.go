@@ -14,22 +14,23 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// These tests use the Sentinel user of one-redis.md and upgrading.md with each kind of client.
+// These tests use the Sentinel user of one-redis.md with each kind of client.
 
 // sentinelUserLine matches the user's name and ACL rules.
 const sentinelUserLine = `locks on >.*`
 
-func TestSentinelUserIsTheSameOnBothPages(t *testing.T) {
+func TestSentinelUserIsTheSameInEachProcedure(t *testing.T) {
 	want := sentinelSection(t).Find(sentinelUserLine)
 
 	added := sentinelSection(t).Section("Adding authentication").FindAll(sentinelUserLine)
-	upgraded := readPage(t, "docs/operate/upgrading.md").FindAll(sentinelUserLine)
+	extended := subscribeSection(t).FindAll(sentinelUserLine)
 
-	assert.Equal(t, []string{want}, added, "the steps in one-redis.md")
-	assert.Equal(t, []string{want}, upgraded, "the step in upgrading.md")
+	assert.Equal(t, []string{want}, added, "the steps that add authentication")
+	assert.Equal(t, []string{want}, extended, "the step that lets the user subscribe")
 }
 
 func TestSentinelUserLetsEachClientFollowAFailover(t *testing.T) {
@@ -44,22 +45,20 @@ func TestSentinelUserLetsEachClientFollowAFailover(t *testing.T) {
 	g.requireClientsUseNewMaster(clients)
 }
 
-func TestSentinelUserUpgradeLetsRunningClientsFollowAFailover(t *testing.T) {
+func TestLettingTheSentinelUserSubscribeMakesRunningClientsFollowAFailover(t *testing.T) {
 	t.Parallel()
 
-	// The user of version 0.12 may query the Sentinel, but may not subscribe to its announcements of a failover.
+	// This user may query the Sentinel, but may not subscribe to its announcements of a failover.
 	g := startGroupWithUser(t, "locks on >PASSWORD +sentinel|get-master-addr-by-name "+
 		"+sentinel|master +sentinel|replicas +sentinel|sentinels +sentinel|myid")
 	s := g.sentinels[0]
 	running := g.connectEachKind()
-	eventually(t, "the Sentinel refuses a subscription of the old user", func() bool {
+	eventually(t, "the Sentinel refuses the user's subscription", func() bool {
 		return strings.Contains(s.do("ACL LOG"), "subscribe")
 	})
 
-	// Locking stays available after each command, which the page indents by six spaces.
-	section := readPage(t, "docs/operate/upgrading.md").Section("From 0.12 or earlier")
-	upgradeCommands := section.FindAll(`(?m)^ {6}[A-Z]+ .+`)
-	for _, command := range upgradeCommands {
+	// Locking stays available after each command, which the page indents by four spaces.
+	for _, command := range subscribeSection(t).FindAll(`(?m)^ {4}[A-Z]+ .+`) {
 		s.do(command)
 
 		for _, locks := range running {
@@ -76,6 +75,12 @@ func TestSentinelUserUpgradeLetsRunningClientsFollowAFailover(t *testing.T) {
 	// The new permissions survive a restart.
 	s.restartSentinel()
 	s.requireFailoverChannelsOnly()
+}
+
+// subscribeSection returns the step for a user that may not subscribe yet.
+func subscribeSection(t *testing.T) testenv.Page {
+	t.Helper()
+	return sentinelSection(t).Section("Letting the user subscribe")
 }
 
 // startGroupWithUser starts a group with one Sentinel, which is enough for SENTINEL FAILOVER.
