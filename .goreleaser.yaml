@@ -38,4 +38,4 @@ changelog:
 
 release:
   prerelease: auto
-  header: Before you upgrade, read [upgrading.md](https://github.com/quorumlock/quorumlock/blob/{{ .Tag }}/docs/operate/upgrading.md).
+  header: Before you upgrade, read [the changelog](https://github.com/quorumlock/quorumlock/blob/{{ .Tag }}/CHANGELOG.md).
