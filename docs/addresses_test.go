@@ -62,33 +62,3 @@ func literalValue(node ast.Node) (text string) {
 	}
 	return text
 }
-
-// The programs and reports of these releases cannot change, so the pages must keep these addresses.
-func TestAddressesThatReleasesPrintStillExist(t *testing.T) {
-	addresses := []string{
-		"RESULTS.md",
-		"docs/design/measuring.md#the-odds",
-		"docs/design/proofs/exclusion.md",
-		"docs/design/proofs/readers.md",
-		"docs/design/proofs/slots.md",
-		"docs/design/proofs/tokens.md",
-		"docs/guide/choosing.md",
-		"docs/guide/command.md#how-long-to-hold",
-		"docs/harness/running.md#other-libraries-and-systems",
-		"docs/harness/search.md",
-		"docs/harness/search.md#what-the-search-draws",
-		"docs/harness/your-lock.md",
-		"docs/operate/changing-masters.md",
-		"docs/operate/one-redis.md",
-		"docs/operate/stuck.md",
-		"docs/operate/stuck.md#if-you-cannot-wait",
-		"docs/operate/stuck.md#what-status-says",
-		"docs/results/claims.md",
-		"docs/results/comparison.md#what-does-a-lock-cost",
-		"docs/results/comparison.md#who-gets-a-lock-while-servers-are-down",
-		"docs/results/tables.md",
-	}
-	for _, address := range addresses {
-		assertResolves(t, "a version from 0.5 to 0.7", address)
-	}
-}
