@@ -297,8 +297,8 @@ func TestSearchStoryCountsOnlyItsOwnSchedule(t *testing.T) {
 }
 
 // The events of old stories lack the fields from which most labels are made.
-func TestTimelineRendersTheStoriesOfEarlierReleases(t *testing.T) {
-	paths, err := filepath.Glob("../../internal/suites/compat/testdata/*/results-stories.json")
+func TestTimelineRendersStoredStories(t *testing.T) {
+	paths, err := filepath.Glob("../../internal/suites/stored/testdata/results/*/*-stories.json")
 	require.NoError(t, err)
 	require.NotEmpty(t, paths)
 

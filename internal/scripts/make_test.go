@@ -54,8 +54,8 @@ func TestMakeHelpDescribesEachTarget(t *testing.T) {
 			missing = append(missing, target)
 		}
 	}
-	assert.ElementsMatch(t, []string{"chaos-program", "peers-program", "race"}, missing,
-		"only internal and deprecated targets may lack a ## comment")
+	assert.ElementsMatch(t, []string{"chaos-program", "peers-program"}, missing,
+		"only internal targets may lack a ## comment")
 }
 
 // In a container, the clone often belongs to another user, so git refuses to read it.

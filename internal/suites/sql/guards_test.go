@@ -31,6 +31,7 @@ var rowGuardTests = []struct {
 	{name: "operations change only their row", test: testOperationsChangeOnlyTheirRow},
 	{name: "a repeated write is accepted", test: testRepeatedWrite},
 	{name: "large tokens are exact", test: testLargeTokens},
+	{name: "a stored row keeps its token", test: testOpensStoredMarkColumn},
 	{name: "a missing row is not a refusal", test: testMissingRow},
 	{name: "a write is not lost if its row comes too late", test: testRowInsertedDuringSet},
 	{name: "a NULL token refuses everything", test: testNullToken},

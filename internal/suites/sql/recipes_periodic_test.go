@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
-	"log"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -122,20 +121,18 @@ func (c editingConn) Prepare(query string) (driver.Stmt, error) {
 }
 
 // An old instance runs a job at 03:00, and a new one starts the loop at noon on the first of three days.
-func TestUpgradeToRunPeriodicRepeatsARunUnlessItFollowsTheManual(t *testing.T) {
+func TestSwitchToRunPeriodicRepeatsARunUnlessItFollowsTheManual(t *testing.T) {
 	const days, noon = 3, 12 * time.Hour
 	server := postgresTestbed(t)
-	oldDue := func(t time.Time) time.Time { return dailyAtThree(t).Add(3 * time.Hour) }
+	otherIDs := func(t time.Time) time.Time { return dailyAtThree(t).Add(3 * time.Hour) }
 	tests := map[string]struct {
-		hadIDs     bool          // the old instance calls runIdempotent instead of runScheduled
 		oldStopsAt time.Duration // after the first midnight
 		insertsID  bool
 		periodAt   func(time.Time) time.Time
 		wantRuns   int64
 	}{
-		"the same IDs":              {hadIDs: true, oldStopsAt: day + noon, periodAt: oldDue, wantRuns: days},
-		"other IDs":                 {hadIDs: true, oldStopsAt: noon, periodAt: dailyAtThree, wantRuns: days + 1},
 		"stop, insert and start":    {oldStopsAt: noon, insertsID: true, periodAt: dailyAtThree, wantRuns: days},
+		"periodAt gives other IDs":  {oldStopsAt: noon, insertsID: true, periodAt: otherIDs, wantRuns: days + 1},
 		"no ID is inserted":         {oldStopsAt: noon, periodAt: dailyAtThree, wantRuns: days + 1},
 		"the old schedule overlaps": {oldStopsAt: day + noon, insertsID: true, periodAt: dailyAtThree, wantRuns: days + 1},
 	}
@@ -150,9 +147,6 @@ func TestUpgradeToRunPeriodicRepeatsARunUnlessItFollowsTheManual(t *testing.T) {
 					return nil
 				}
 				runOld := func(ctx context.Context) error {
-					if test.hadIDs {
-						return runIdempotent(ctx, locks.Client, db, "report", time.Now(), func(context.Context, *sql.Tx) error { return work() })
-					}
 					return runScheduled(ctx, locks.Client, "report", func(context.Context, *redlock.Lock) error { return work() })
 				}
 				ctx, cancel := context.WithTimeout(t.Context(), days*day)
@@ -182,26 +176,4 @@ func TestUpgradeToRunPeriodicRepeatsARunUnlessItFollowsTheManual(t *testing.T) {
 			})
 		})
 	}
-}
-
-// runIdempotent is the recipe of version 0.15, which an upgraded instance must work with.
-func runIdempotent(ctx context.Context, locks *redlock.Client, db *sql.DB, name string, due time.Time, work func(context.Context, *sql.Tx) error) error {
-	id := name + "@" + due.UTC().Format(time.RFC3339)
-	err := locks.Do(ctx, name, func(ctx context.Context, _ *redlock.Lock) error {
-		return tokens.Transact(ctx, db, func(tx *sql.Tx) error {
-			var done bool
-			err := tx.QueryRowContext(ctx, `SELECT EXISTS (SELECT 1 FROM job_run WHERE id = $1)`, id).Scan(&done)
-			if err != nil || done {
-				return err
-			}
-			if _, err := tx.ExecContext(ctx, `INSERT INTO job_run (id) VALUES ($1)`, id); err != nil {
-				return err
-			}
-			return work(ctx, tx)
-		})
-	}, redlock.WithTTL(30*time.Second), redlock.WithAutoExtend(time.Hour), redlock.WithMaxWait(2*time.Hour))
-	if err != nil {
-		log.Printf("scheduled job %s: %v", id, err)
-	}
-	return err
 }

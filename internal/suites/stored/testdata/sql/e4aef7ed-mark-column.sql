@@ -1,0 +1,4 @@
+CREATE TABLE invoice (id BIGINT PRIMARY KEY, state TEXT, total BIGINT, token BIGINT NOT NULL DEFAULT 0);
+INSERT INTO invoice VALUES (1, 'sent', 10, 8000000000000000);
+INSERT INTO invoice VALUES (2, 'open', 20, 0);
+INSERT INTO invoice VALUES (3, 'open', 30, 0);
