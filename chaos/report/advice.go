@@ -19,12 +19,9 @@ const noLock = "no-lock"
 // one master and on five.
 func Compared() []string { return []string{oneMaster, fiveMasters} }
 
-// Advice is a recommendation for one case, and the figures that support it.
-type Advice = odds.Advice
-
 // advice answers the question most readers have: which lock should we use? It returns nil without
 // an odds table, which results from earlier releases lack.
-func (r Results) advice() []Advice {
+func (r Results) advice() []odds.Advice {
 	if r.Table == nil {
 		return nil
 	}

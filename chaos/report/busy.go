@@ -20,7 +20,7 @@ func (r Results) busyWarning() (text string) {
 	// A single stall does not move a median latency, so stalls matter only if at least half of the
 	// measurements saw one, or if a stall left a value missing (Busy).
 	stalled := figures.SampleOf(stalls).Median > quietStallMS
-	if stalled || slices.ContainsFunc(r.Measures, func(m Measures) bool { return m.Busy }) {
+	if stalled || slices.ContainsFunc(r.Measures, func(m figures.Measures) bool { return m.Busy }) {
 		text = " The measured times and round trips are distorted or missing, so do not use them to compare locks."
 	}
 	busyCells := 0

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/check/figures"
 	"github.com/quorumlock/quorumlock/internal/testenv/golden"
 )
 
@@ -116,7 +117,7 @@ func unexpectedBreakRun() (Results, []Story) {
 // completeRun returns a run with scenarios, a search and measurements, for two locks.
 func completeRun() (Results, []Story) {
 	r, stories := madeUpRun(runSize{searchedFaults: 1})
-	r.Pauses = []Pauses{{Watched: time.Minute, Longest: 3 * ms}, {Watched: time.Minute, Longest: 250 * ms, Workers: 2}}
+	r.Pauses = []figures.Pauses{{Watched: time.Minute, Longest: 3 * ms}, {Watched: time.Minute, Longest: 250 * ms, Workers: 2}}
 	r.Cells = slices.DeleteFunc(r.Cells, func(c Cell) bool { return c.Scheme != plainLock && c.Scheme != fiveMasters })
 	return r, stories
 }

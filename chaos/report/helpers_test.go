@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/check/figures"
 	"github.com/quorumlock/quorumlock/chaos/odds"
 )
 
@@ -137,7 +138,7 @@ func largestRun() (Results, []Story) {
 
 // madeUpRun returns a run with measurements, scenarios on real servers, and optionally a search.
 func madeUpRun(size runSize) (Results, []Story) {
-	allGranted, noneGranted := Availability{Granted: 20, Tried: 20}, Availability{Tried: 20}
+	allGranted, noneGranted := figures.Availability{Granted: 20, Tried: 20}, figures.Availability{Tried: 20}
 	r := Results{
 		Meta: Meta{
 			Commit: "0123456789ab", Go: "go1.26.8", Redis: "redis-server 7.0.15", Nodes: "process",
@@ -145,26 +146,26 @@ func madeUpRun(size runSize) (Results, []Story) {
 		},
 		Table: fixtureTable(),
 		Run:   &Run{CPU: "Example CPU @ 2.10GHz", Command: "chaos run --nodes process"},
-		Measures: []Measures{
+		Measures: []figures.Measures{
 			{
 				Scheme:       "single",
 				AcquireP50MS: .11,
 				AcquireP99MS: .42,
 				AcquireN:     200,
-				Down:         []Availability{allGranted, noneGranted},
+				Down:         []figures.Availability{allGranted, noneGranted},
 				FailoverMS:   812,
-				Latency: []Latency{
-					{RoundTripMS: 0, AcquireMS: Sample{Median: .11, Noise: .01}},
-					{RoundTripMS: 10, AcquireMS: Sample{Median: 10.12, Noise: .1}},
+				Latency: []figures.Latency{
+					{RoundTripMS: 0, AcquireMS: figures.Sample{Median: .11, Noise: .01}},
+					{RoundTripMS: 10, AcquireMS: figures.Sample{Median: 10.12, Noise: .1}},
 				},
-				PairsPerS: Sample{Median: 5000, Noise: 500},
+				PairsPerS: figures.Sample{Median: 5000, Noise: 500},
 			},
 			{
 				Scheme:       "redlock",
 				AcquireP50MS: .34,
 				AcquireP99MS: 1.2,
 				AcquireN:     200,
-				Down:         []Availability{allGranted, allGranted, allGranted, noneGranted},
+				Down:         []figures.Availability{allGranted, allGranted, allGranted, noneGranted},
 			},
 		},
 	}
@@ -298,20 +299,20 @@ func comparisonRun() Results {
 }
 
 // madeUpMeasures returns measurements of a lock that is available while most of its servers are up.
-func madeUpMeasures(l Lock) Measures {
+func madeUpMeasures(l Lock) figures.Measures {
 	acquire := map[string]float64{"etcd": 2.3, "zookeeper": 3.5, "postgres-row": .5}
 	failover := map[string]float64{"etcd": 1204, "zookeeper": 1390, "redsync": 60}
-	m := Measures{
+	m := figures.Measures{
 		Scheme:       l.Name,
 		AcquireP50MS: acquire[l.Name],
 		FailoverMS:   failover[l.Name],
-		Latency: []Latency{
-			{RoundTripMS: 0, AcquireMS: Sample{Median: acquire[l.Name], Noise: .1}},
-			{RoundTripMS: 10, AcquireMS: Sample{Median: acquire[l.Name] + 20, Noise: .2}},
+		Latency: []figures.Latency{
+			{RoundTripMS: 0, AcquireMS: figures.Sample{Median: acquire[l.Name], Noise: .1}},
+			{RoundTripMS: 10, AcquireMS: figures.Sample{Median: acquire[l.Name] + 20, Noise: .2}},
 		},
 	}
 	for down := range l.Servers + 1 {
-		availability := Availability{Granted: 5, Tried: 5}
+		availability := figures.Availability{Granted: 5, Tried: 5}
 		if majorityIsDown := 2*down > l.Servers; majorityIsDown {
 			availability.Granted = 0
 		}

@@ -9,25 +9,15 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/english"
 )
 
-// The measurement types stored in results.json.
-type (
-	Measures     = figures.Measures
-	Latency      = figures.Latency
-	Sample       = figures.Sample
-	Availability = figures.Availability
-	Pauses       = figures.Pauses
-	DiskCost     = figures.DiskCost
-)
-
 const unmeasured = figures.Unmeasured
 
 // maxDown is the largest number of masters that the harness stops.
 const maxDown = 3
 
-func (r Results) measuresOf(scheme string) Measures {
-	i := slices.IndexFunc(r.Measures, func(m Measures) bool { return m.Scheme == scheme })
+func (r Results) measuresOf(scheme string) figures.Measures {
+	i := slices.IndexFunc(r.Measures, func(m figures.Measures) bool { return m.Scheme == scheme })
 	if i < 0 {
-		return Measures{}
+		return figures.Measures{}
 	}
 	return r.Measures[i]
 }
@@ -59,8 +49,8 @@ const availabilityAbout = "The harness killed servers and counted how many attem
 
 // failoverAbout explains the kinds of time that appear in the availability table's last column.
 func (r Results) failoverAbout() string {
-	hasSentinels := func(m Measures) bool { return len(m.Sentinel) > 0 }
-	omitsDetection := func(m Measures) bool { return !hasSentinels(m) && m.OmitsDetection() }
+	hasSentinels := func(m figures.Measures) bool { return len(m.Sentinel) > 0 }
+	omitsDetection := func(m figures.Measures) bool { return !hasSentinels(m) && m.OmitsDetection() }
 	return sentences("One Redis grants no lock until a replica replaces it.",
 		textIf(slices.ContainsFunc(r.Measures, hasSentinels),
 			`The times with "Sentinel" come from three real Sentinels, whose default for down-after-milliseconds is 30000.`),
@@ -88,7 +78,7 @@ func (r Results) clusterSizeNote() string {
 
 // timeWithoutLock formats how long the lock was unavailable during a failover. A time that excludes
 // failure detection is always labeled as such.
-func timeWithoutLock(m Measures) string {
+func timeWithoutLock(m figures.Measures) string {
 	var behindSentinel []string
 	for _, f := range m.Sentinel {
 		behindSentinel = append(behindSentinel, f.String())

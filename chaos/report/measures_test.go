@@ -11,31 +11,31 @@ import (
 // A failover time that omits the time to detect the failure would make one Redis look too good.
 func TestTimeWithoutLockShowsWhetherItIncludesDetection(t *testing.T) {
 	// Measures.Down has an entry for each number of stopped masters, starting with none.
-	allGranted, noneGranted := Availability{Granted: 5, Tried: 5}, Availability{Tried: 5}
+	allGranted, noneGranted := figures.Availability{Granted: 5, Tried: 5}, figures.Availability{Tried: 5}
 	sentinel := []figures.Failover{{MS: 31900, DownAfterMS: 30000}, {MS: 2300, DownAfterMS: 1000, Missed: 1}}
 	tests := []struct {
 		name     string
-		measures Measures
+		measures figures.Measures
 		want     string
 	}{
 		{
 			name:     "quorum survives",
-			measures: Measures{FailoverMS: 17, Down: []Availability{allGranted, allGranted, allGranted, noneGranted}},
+			measures: figures.Measures{FailoverMS: 17, Down: []figures.Availability{allGranted, allGranted, allGranted, noneGranted}},
 			want:     "17 ms",
 		},
 		{
 			name:     "detection not measured",
-			measures: Measures{FailoverMS: 33, NoDetection: true},
+			measures: figures.Measures{FailoverMS: 33, NoDetection: true},
 			want:     "detection + 33 ms",
 		},
 		{
 			name:     "one master, stored by an earlier release",
-			measures: Measures{FailoverMS: 52, Down: []Availability{allGranted, noneGranted}},
+			measures: figures.Measures{FailoverMS: 52, Down: []figures.Availability{allGranted, noneGranted}},
 			want:     "detection + 52 ms",
 		},
 		{
 			name:     "Sentinel",
-			measures: Measures{FailoverMS: 33, NoDetection: true, Sentinel: sentinel},
+			measures: figures.Measures{FailoverMS: 33, NoDetection: true, Sentinel: sentinel},
 			want: "Sentinel: 31.9 s with down-after-milliseconds 30000; " +
 				"2.3 s with down-after-milliseconds 1000 (no new master in 1 of 2 tries)",
 		},
@@ -60,7 +60,7 @@ func TestAvailabilityTableNamesTheServersOfEachLock(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.scheme, func(t *testing.T) {
 			r := comparisonRun()
-			r.Measures = []Measures{{Scheme: tt.scheme}}
+			r.Measures = []figures.Measures{{Scheme: tt.scheme}}
 
 			row := r.availabilityTable()[1] // below the header
 
@@ -72,7 +72,7 @@ func TestAvailabilityTableNamesTheServersOfEachLock(t *testing.T) {
 // ZooKeeper also has three members in comparisonRun, but is not measured here, so the note names only etcd.
 func TestClusterSizeNoteNamesOnlyMeasuredSystems(t *testing.T) {
 	r := comparisonRun()
-	r.Measures = []Measures{r.measuresOf("etcd"), r.measuresOf("redsync")}
+	r.Measures = []figures.Measures{r.measuresOf("etcd"), r.measuresOf("redsync")}
 
 	outputs := []string{render(t, r.Markdown), savedHTML(t, r)}
 

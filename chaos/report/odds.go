@@ -96,7 +96,7 @@ func TerminalGrid(w io.Writer, g odds.Grid) error {
 	return err
 }
 
-func isQuestion(a Advice) bool { return strings.HasSuffix(a.Case, "?") }
+func isQuestion(a odds.Advice) bool { return strings.HasSuffix(a.Case, "?") }
 
 // measuredPauses describes the longest pauses measured on this machine, for comparison with the
 // pause length that the odds table assumes. It returns "" if none were measured.

@@ -21,6 +21,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/check/figures"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
@@ -187,7 +188,7 @@ func TestPageEscapesHostileNames(t *testing.T) {
 		Meta:     Meta{Commit: hostile, Redis: hostile, Nodes: hostile},
 		Run:      &Run{CPU: hostile, Command: hostile},
 		Cells:    []Cell{live, simulated},
-		Measures: []Measures{{Scheme: hostile}},
+		Measures: []figures.Measures{{Scheme: hostile}},
 	}
 	events := chaos.History{
 		{Actor: hostile, Kind: chaos.Began, Fault: hostile, Text: hostile},

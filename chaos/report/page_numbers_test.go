@@ -27,7 +27,7 @@ func TestPageShowsOnlyTheQuestionsAndTheVerdictBelowThePlayground(t *testing.T) 
 
 	text := p.textBelowPlayground()
 
-	assertContainsAll(t, text, odds.ProtectsData, r.Table.Advice()[0].Take)
+	assertContainsAll(t, text, "Would two holders damage data?", r.Table.Advice()[0].Take)
 	const maxWords = 120
 	assert.LessOrEqual(t, len(strings.Fields(text)), maxWords, "words below the playground:\n%s", text)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/check/figures"
 	"github.com/quorumlock/quorumlock/chaos/scenarios"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 	"github.com/quorumlock/quorumlock/chaos/sim"
@@ -232,16 +233,16 @@ func TestMatrixRefusesResultsWithoutASearch(t *testing.T) {
 // If the noise is almost as large as the median, neither the sample nor any figure derived from it
 // means anything.
 func TestOutputsPrintNoFigureThatIsTooNoisy(t *testing.T) {
-	noisy, quiet := Sample{Median: 7.77, Noise: 7.4}, Sample{Median: 3, Noise: .1}
+	noisy, quiet := figures.Sample{Median: 7.77, Noise: 7.4}, figures.Sample{Median: 3, Noise: .1}
 	r, _ := smallestRun()
-	r.Disk = []DiskCost{
+	r.Disk = []figures.DiskCost{
 		{Masters: 1, Callers: 1, Memory: quiet, Fsync: noisy},
 		{Masters: 5, Callers: 1, Memory: noisy, Fsync: quiet},
 	}
 	r.Measures = nil
 	for _, scheme := range []string{plainLock, oneMaster, fiveMasters} {
-		latency := []Latency{{RoundTripMS: 0, AcquireMS: noisy}, {RoundTripMS: 10, AcquireMS: noisy}}
-		r.Measures = append(r.Measures, Measures{Scheme: scheme, PairsPerS: noisy, Latency: latency})
+		latency := []figures.Latency{{RoundTripMS: 0, AcquireMS: noisy}, {RoundTripMS: 10, AcquireMS: noisy}}
+		r.Measures = append(r.Measures, figures.Measures{Scheme: scheme, PairsPerS: noisy, Latency: latency})
 	}
 	compared := r
 	compared.Locks = comparisonRun().Locks

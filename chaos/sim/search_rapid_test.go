@@ -35,7 +35,7 @@ func TestReadWriteGuardHoldsUnderAnyFaults(t *testing.T) {
 
 		run := r.Run(s, plan, nil)
 
-		t.Logf("%s\n%s", plan.Replay(), Story(run.History)) // rapid prints this only after a failure
+		t.Logf("%s\n%s", plan.Replay(), abridge(run.History, false)) // rapid prints this only after a failure
 		require.Zero(t, run.Verdict.Corruptions, "corrupting writes")
 		require.Zero(t, run.Verdict.Overdue, "grants that had expired by the client's own clock")
 		require.Zero(t, run.Verdict.TokenFaults, "duplicate or out-of-order tokens")

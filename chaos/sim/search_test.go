@@ -199,7 +199,7 @@ func TestSearchFindsKleppmannsCounterexamples(t *testing.T) {
 			found := searchFirstSeeds(cell, 10_000)
 
 			require.NotNil(t, found.Worst, "no break in %d schedules", found.Runs)
-			story := Story(Run(cell.Scheme, *found.Worst, nil).History)
+			story := abridge(Run(cell.Scheme, *found.Worst, nil).History, false)
 			t.Logf("after %d schedules: %s\n%s", found.Runs, found.Worst.Replay(), story)
 			assert.LessOrEqual(t, len(story), maxSteps)
 		})

@@ -10,11 +10,9 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/check"
 )
 
-// Story reduces h to the events of interest to a human reader. Consecutive partition events for the
-// same client are merged.
-func Story(h chaos.History) chaos.History { return abridge(h, false) }
-
-// abridge is like [Story], but keeps the events in which a client leaves if showLeaving is set.
+// abridge reduces h to the events of interest to a human reader. Consecutive partition events for
+// the same client are merged. The events in which a client leaves are kept only if showLeaving is
+// set.
 func abridge(h chaos.History, showLeaving bool) (story chaos.History) {
 	for _, e := range h {
 		switch last := len(story) - 1; {

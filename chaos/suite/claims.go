@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorumlock/quorumlock/chaos/check/figures"
 	"github.com/quorumlock/quorumlock/chaos/live"
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
@@ -39,7 +40,7 @@ func (sel selection) measureClaims(ctx context.Context, w io.Writer, pool *maste
 
 // measureDisk measures the cost of persisting locks to disk. It returns nil if the harness cannot
 // make the masters write to disk or if a measurement fails.
-func (sel selection) measureDisk(ctx context.Context, w io.Writer, pool *masters.Pool) (all []report.DiskCost) {
+func (sel selection) measureDisk(ctx context.Context, w io.Writer, pool *masters.Pool) (all []figures.DiskCost) {
 	if pool.IsExisting() || pool.String() == embedded.Kind.String() {
 		return nil
 	}

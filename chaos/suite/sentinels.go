@@ -14,7 +14,6 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/check/figures"
 	"github.com/quorumlock/quorumlock/chaos/live"
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
-	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 )
 
@@ -76,7 +75,7 @@ func (s *sentinelTimes) stop() {
 // addTo waits for the failover times and adds each to its scheme's measurements. If a time is
 // missing, it prints the reason, unless this kind of master does not support Sentinel. If the
 // machine stalled, it marks the measurements as Busy instead.
-func (s *sentinelTimes) addTo(w io.Writer, all []report.Measures) {
+func (s *sentinelTimes) addTo(w io.Writer, all []figures.Measures) {
 	s.running.Wait()
 	for i := range all {
 		for _, t := range s.all {

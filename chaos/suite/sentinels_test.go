@@ -12,9 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/check/figures"
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
-	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
@@ -45,7 +45,7 @@ func TestSentinelTimesAreOmittedWithoutReplicas(t *testing.T) {
 	times := startSentinelTimes(t.Context(), pool, []chaos.Sentinel{{}})
 	defer times.stop()
 	var out strings.Builder
-	measures := []report.Measures{{Scheme: "single"}}
+	measures := []figures.Measures{{Scheme: "single"}}
 
 	times.addTo(&out, measures)
 
