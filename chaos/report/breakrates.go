@@ -1,8 +1,8 @@
 package report
 
 // A BreakRate records how often a single master fault broke an unguarded lock in the search's
-// random schedules. Because those schedules use a fixed lease and competing clients, the reports
-// show [Results.Table] instead.
+// random schedules. A run does not compute it, and no report shows it, but results that have the
+// field "odds" keep it when they are loaded and saved.
 type BreakRate struct {
 	Scheme string `json:"scheme"`
 	Fault  string `json:"fault"`

@@ -33,6 +33,5 @@
 //
 // An injection alters the simulation just before one of a client's steps. The search calls the
 // fault's Draw function to add injections to a plan. In the example's injection, onMaster means
-// that it targets a master, and noAmount means that it takes no duration. Setting OfMaster makes
-// the harness count how often a single such fault breaks each lock.
+// that it targets a master, and noAmount means that it takes no duration.
 package sim

@@ -5,24 +5,19 @@ package suite
 import (
 	"context"
 	"io"
-	"slices"
 
-	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/live"
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/odds"
 	"github.com/quorumlock/quorumlock/chaos/report"
-	"github.com/quorumlock/quorumlock/chaos/schemes"
-	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
-// addFigures adds the figures that are reported only when all scenarios run: the break rates, the
-// odds table and the cost of each lock.
+// addFigures adds the figures that are reported only when all scenarios run: the odds table and
+// the cost of each lock.
 func (sel selection) addFigures(ctx context.Context, w io.Writer, pool *masters.Pool, results *report.Results, down live.Measurement) (err error) {
 	if err := sel.useDefaults(); err != nil {
 		return err
 	}
-	results.BreakRates = breakRates()
 	if sel.hasTable() {
 		results.Table = new(odds.Compute(sel.Numbers))
 	}
@@ -44,16 +39,4 @@ func (sel selection) measuredRuns(pool *masters.Pool) (runs []live.Run, err erro
 		runs = append(runs, sel.runOf(pool, scheme))
 	}
 	return runs, nil
-}
-
-// breakRates computes the "odds" field of results.json, which is read only by programs.
-func breakRates() (all []report.BreakRate) {
-	const schedules = 300
-	compared := slices.DeleteFunc(schemes.All(), func(s chaos.Scheme) bool {
-		return !slices.Contains(report.Compared(), s.Name)
-	})
-	for _, o := range sim.OddsOfOneFault(compared, schedules) {
-		all = append(all, report.BreakRate(o))
-	}
-	return all
 }
