@@ -2,7 +2,6 @@ package report
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
@@ -42,29 +41,8 @@ func (s Story) Faults() (lines []string) {
 	return lines
 }
 
-// SaveStories writes stories to path as JSON. It adds a textual description of each event for use
-// by other programs.
-func SaveStories(path string, stories []Story) error {
-	type described struct {
-		Story
-		Title    string   `json:"title"`
-		Steps    []string `json:"steps"`
-		Injected []string `json:"injected"`
-	}
-	var all []described
-	for _, s := range stories {
-		d := described{
-			Story:    s,
-			Title:    fmt.Sprintf("%s, %s, %s", s.Fault, s.Scheme, s.Guard.Label()),
-			Injected: s.Faults(),
-		}
-		for _, e := range s.Events {
-			d.Steps = append(d.Steps, fmt.Sprintf("%.3f s: %s", e.At.Seconds(), sentence(e)))
-		}
-		all = append(all, d)
-	}
-	return save("the stories", path, all)
-}
+// SaveStories writes stories to path as JSON.
+func SaveStories(path string, stories []Story) error { return save("the stories", path, stories) }
 
 // LoadStories reads a stories file written by any release.
 func LoadStories(path string) ([]Story, error) {
