@@ -251,19 +251,12 @@ func (n Numbers) Values() map[string]string {
 	return values
 }
 
-// optionalKeys lists the keys that Address omits when they have their default value, because
-// earlier releases reject them.
-var optionalKeys = []string{"shape", "losers", "names", "duplicates", "server-cost"}
-
-// Address encodes n as comma-separated key=value pairs that can appear unescaped in a URL. Except
-// for a few optional keys, default values are included, so that the address keeps its meaning if
-// the defaults change.
+// Address encodes n as comma-separated key=value pairs that can appear unescaped in a URL. Default
+// values are included, so that the address keeps its meaning if the defaults change.
 func (n Numbers) Address() string {
 	var pairs []string
 	for _, f := range n.fields() {
-		text := f.value.String()
-		omit := text == "" || text == f.Default && slices.Contains(optionalKeys, f.Key)
-		if !omit {
+		if text := f.value.String(); text != "" {
 			pairs = append(pairs, f.Key+"="+text)
 		}
 	}

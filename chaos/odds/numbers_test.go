@@ -170,10 +170,20 @@ func TestParseLetsASettingOverrideAPreset(t *testing.T) {
 	assert.Equal(t, 3, n.Clients, "from the preset")
 }
 
-func TestAddressHasOnlyTheKeysOfEarlierReleasesUnlessOthersAreSet(t *testing.T) {
-	const earlier = "lease=30s,work=2s,rate=6/min,clients=4,round-trip=2ms,lag=2ms,masters=5,pause=1min," +
-		"clock-step=1min,restart=100ms,outage=1min,down-after=30s,fsync=1s,seed=0"
+func TestAddressHasEveryDefault(t *testing.T) {
+	values, err := splitAddress(Defaults().Address())
 
-	assert.Equal(t, earlier, Defaults().Address())
-	assert.Equal(t, Defaults(), mustParse(t, earlier))
+	require.NoError(t, err)
+	for _, f := range Fields() {
+		assert.Equal(t, f.Default, values[f.Key], f.Key)
+	}
+}
+
+// Stored addresses can lack these five keys, so their defaults must not change.
+func TestParseAddressFillsInOmittedKeys(t *testing.T) {
+	const stored = "lease=30s,work=2s,rate=6/min,clients=4,round-trip=2ms,lag=2ms,masters=5,pause=1min," +
+		"clock-step=1min,restart=100ms,outage=1min,down-after=30s,fsync=1s,seed=0"
+	want := mustParse(t, stored+",shape=random,losers=wait,names=1,duplicates=0,server-cost=1000")
+
+	assert.Equal(t, want, mustParse(t, stored))
 }
