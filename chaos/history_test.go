@@ -46,34 +46,6 @@ func TestScenarioGuardsListsThoseWithAnExpectedOutcome(t *testing.T) {
 	assert.Empty(t, s.Guards("setnx"), "a scheme without any expected outcome")
 }
 
-func TestGuardByNameAcceptsOldAndCurrentNames(t *testing.T) {
-	tests := []struct {
-		name string
-		want Guard
-	}{
-		// These are the old names.
-		{name: "none", want: NoGuard},
-		{name: "all", want: GuardReadsWrites},
-		// These are the current names.
-		{name: "no-guard", want: NoGuard},
-		{name: "reads+writes", want: GuardReadsWrites},
-	}
-	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) {
-			guard, err := GuardByName(tt.name)
-
-			require.NoError(t, err)
-			assert.Equal(t, tt.want, guard)
-		})
-	}
-}
-
-// A scheme and a fault were both once called "none".
-func TestCurrentNameTranslatesAnOldNameByItsKind(t *testing.T) {
-	assert.Equal(t, "no-lock", CurrentName("scheme", "none"))
-	assert.Equal(t, "no-fault", CurrentName("fault", "none"))
-}
-
 func TestDescribeKeepsEachKindOfCorruptionApart(t *testing.T) {
 	const (
 		lost  = "LOST UPDATE (overwrites a value it never read)"

@@ -23,6 +23,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/overview"
+	"github.com/quorumlock/quorumlock/chaos/internal/stored"
 	"github.com/quorumlock/quorumlock/chaos/scenarios"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 	"github.com/quorumlock/quorumlock/chaos/sim"
@@ -51,7 +52,7 @@ func Open(address string) (*Run, error) {
 	case kind == "#plan":
 		return openPlan(text)
 	case kind == "#play" && len(names) == 3:
-		return openScenario(names[0], names[1], names[2])
+		return openScenario(names[0], stored.Scheme(names[1]), stored.Guard(names[2]))
 	}
 	return nil, errors.New("expected #plan=PLAN or #play=SCENARIO,SCHEME,GUARD")
 }

@@ -5,26 +5,27 @@ import (
 	"strings"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/internal/stored"
 )
 
-// This file converts results written by version 0.1, which used different names and recorded some
-// facts only as free text.
+// This file converts stored results that have the names of package stored or the verdict
+// "unreached", or that record a plan, a resource or a refused operation only as free text.
 
 func (k *Key) upgrade() {
-	k.Scheme = chaos.CurrentName("scheme", k.Scheme)
-	k.Fault = chaos.CurrentName("fault", k.Fault)
-	k.Guard = chaos.Guard(chaos.CurrentName("guard", string(k.Guard)))
+	k.Scheme = stored.Scheme(k.Scheme)
+	k.Fault = stored.Fault(k.Fault)
+	k.Guard = chaos.Guard(stored.Guard(string(k.Guard)))
 }
 
 func (r *Results) upgrade() {
 	if len(r.Locks) > 0 {
-		return // the file is from a later version, and a user's lock can have any name
+		return // such results need no conversion, and a user's lock can have any name
 	}
 	for i := range r.Cells {
 		r.Cells[i].upgrade()
 	}
 	for i, m := range r.Measures {
-		r.Measures[i].Scheme = chaos.CurrentName("scheme", m.Scheme)
+		r.Measures[i].Scheme = stored.Scheme(m.Scheme)
 	}
 }
 
@@ -32,6 +33,7 @@ func (c *Cell) upgrade() {
 	k := c.Key()
 	k.upgrade()
 	c.Scheme, c.Fault, c.Guard = k.Scheme, k.Fault, k.Guard
+	c.Replay = upgradeCommand(c.Replay)
 	if c.Verdict == "unreached" {
 		c.Verdict = chaos.Inconclusive
 	}
@@ -47,6 +49,7 @@ func (c *Cell) upgrade() {
 // which has the form "read: REASON" or "write of VALUE: REASON".
 func (s *Story) upgrade() {
 	s.Key.upgrade()
+	s.Replay = upgradeCommand(s.Replay)
 	for i := range s.Events {
 		e := &s.Events[i]
 		if e.Kind != chaos.Refused || e.Op != "" {
@@ -59,4 +62,17 @@ func (s *Story) upgrade() {
 			e.Op, e.Text = chaos.Wrote, reason
 		}
 	}
+}
+
+// upgradeCommand updates the names in a make command, so that the command still runs.
+func upgradeCommand(command string) string {
+	translate := map[string]func(string) string{"SCHEME": stored.Scheme, "FAULT": stored.Fault, "GUARD": stored.Guard}
+	words := strings.Split(command, " ")
+	for i, word := range words {
+		variable, name, ok := strings.Cut(word, "=")
+		if current := translate[variable]; ok && current != nil {
+			words[i] = variable + "=" + current(name)
+		}
+	}
+	return strings.Join(words, " ")
 }

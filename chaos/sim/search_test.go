@@ -71,20 +71,20 @@ func TestParsePlanRoundTripsGeneratedPlans(t *testing.T) {
 
 func TestParsePlanRefusesInvalidPlans(t *testing.T) {
 	// The valid plan has two clients, one round each, and seed 5. See mustParsePlan for the format.
-	const valid = "redlock client-pause none counter 2x1 5 "
+	const valid = "redlock client-pause no-guard counter 2x1 5 "
 	tests := []struct {
 		name string
 		plan string
 	}{
 		{name: "empty", plan: ""},
 		{name: "only a scheme", plan: "redlock"},
-		{name: "no seed", plan: "redlock client-pause none counter 2x1"},
-		{name: "no rounds", plan: "redlock client-pause none counter 2 5"},
-		{name: "no clients", plan: "redlock client-pause none counter 0x1 5"},
-		{name: "too many rounds", plan: "redlock client-pause none counter 2x99 5"},
-		{name: "unknown workload", plan: "redlock client-pause none sums 2x1 5"},
+		{name: "no seed", plan: "redlock client-pause no-guard counter 2x1"},
+		{name: "no rounds", plan: "redlock client-pause no-guard counter 2 5"},
+		{name: "no clients", plan: "redlock client-pause no-guard counter 0x1 5"},
+		{name: "too many rounds", plan: "redlock client-pause no-guard counter 2x99 5"},
+		{name: "unknown workload", plan: "redlock client-pause no-guard sums 2x1 5"},
 		{name: "unknown guard", plan: "redlock client-pause some counter 2x1 5"},
-		{name: "negative seed", plan: "redlock client-pause none counter 2x1 -5"},
+		{name: "negative seed", plan: "redlock client-pause no-guard counter 2x1 -5"},
 		{name: "injection without a fault", plan: valid + "1@2"},
 		{name: "invalid step", plan: valid + "1@x:pause"},
 		{name: "unknown fault", plan: valid + "1@2:nothing"},
@@ -94,12 +94,12 @@ func TestParsePlanRefusesInvalidPlans(t *testing.T) {
 		{name: "missing duration", plan: valid + "1@2:pause"},
 		{name: "unknown client", plan: valid + "7@2:pause,1s"},
 		{name: "negative pause", plan: valid + "1@2:pause,-1s"},
-		{name: "negative slowdown", plan: "redlock client-slow-clock none counter 2x1 5 1@2:slow,-400ms"},
-		{name: "no masters", plan: "redlock/0 any none counter 2x1 5"},
-		{name: "too many masters", plan: "redlock/8 any none counter 2x1 5"},
-		{name: "a fourth master of three", plan: "redlock/3 any none counter 2x1 5 1@2:cut,D"},
-		{name: "negative time", plan: "redlock any none counter 2x1 5 1@-1ms:crash"},
-		{name: "a master but no duration", plan: "redlock any none counter 2x1 5 1@1ms:drop,A"},
+		{name: "negative slowdown", plan: "redlock client-slow-clock no-guard counter 2x1 5 1@2:slow,-400ms"},
+		{name: "no masters", plan: "redlock/0 any no-guard counter 2x1 5"},
+		{name: "too many masters", plan: "redlock/8 any no-guard counter 2x1 5"},
+		{name: "a fourth master of three", plan: "redlock/3 any no-guard counter 2x1 5 1@2:cut,D"},
+		{name: "negative time", plan: "redlock any no-guard counter 2x1 5 1@-1ms:crash"},
+		{name: "a master but no duration", plan: "redlock any no-guard counter 2x1 5 1@1ms:drop,A"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -250,8 +250,8 @@ func TestFitsRefusesMastersThatALockLacks(t *testing.T) {
 		name string
 		plan string
 	}{
-		{name: "three masters for a plain lock", plan: "single/3 any none counter 2x1 5"},
-		{name: "a sixth master of five", plan: "redlock any none counter 2x1 5 1@2:cut,F"},
+		{name: "three masters for a plain lock", plan: "single/3 any no-guard counter 2x1 5"},
+		{name: "a sixth master of five", plan: "redlock any no-guard counter 2x1 5 1@2:cut,F"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

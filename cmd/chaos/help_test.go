@@ -41,39 +41,6 @@ const (
 	flagRow       = `(?m)^      --([a-z-]+)`
 )
 
-func TestHelpShowsNothingDeprecated(t *testing.T) {
-	patterns := []string{
-		`deprecated`,
-		`--tell`, // now --verbose
-		`\bstrict\b`,
-		`\bnone\b`,        // now no-lock, no-fault or no-guard
-		`guard[ =]all\b`,  // now reads+writes
-		`guard:.*\ball\b`, // the same name in a list of guards
-		`(version|release) v?0\.\d`,
-		`earlier (version|release)`,
-	}
-	deprecated := regexp.MustCompile(`(?i)` + strings.Join(patterns, "|"))
-
-	helps := map[string]string{"chaos": helpOf(t)}
-	for _, cmd := range rootCommand().Commands() {
-		helps[cmd.Name()] = helpOf(t, cmd.Name())
-	}
-
-	for name, help := range helps {
-		assert.Empty(t, deprecated.FindAllString(help, -1), "help of %s", name)
-	}
-}
-
-func TestRunAcceptsTellAsAnAliasForVerbose(t *testing.T) {
-	run := runCommand()
-
-	require.NoError(t, run.ParseFlags([]string{"--tell"}))
-
-	verbose, err := run.Flags().GetBool("verbose")
-	require.NoError(t, err)
-	assert.True(t, verbose)
-}
-
 // adviceFlags returns the names of the flags that chaos run shares with chaos odds.
 func adviceFlags(t *testing.T) (names []string) {
 	t.Helper()
@@ -87,7 +54,7 @@ func TestHelpOfRunLeavesOnlyTheAdviceFlagsToOdds(t *testing.T) {
 
 	var unlisted []string
 	runCommand().Flags().VisitAll(func(f *pflag.Flag) {
-		if f.Deprecated == "" && !slices.Contains(namesIn(runHelp, flagRow), f.Name) {
+		if !slices.Contains(namesIn(runHelp, flagRow), f.Name) {
 			unlisted = append(unlisted, f.Name)
 		}
 	})
@@ -107,32 +74,6 @@ func TestCompletionOfRunOffersTheAdviceFlags(t *testing.T) {
 	require.NoError(t, root.Execute())
 
 	assert.Subset(t, namesIn(offered.String(), `(?m)^--([a-z-]+)`), adviceFlags(t))
-}
-
-func TestReplayAcceptsDeprecatedNames(t *testing.T) {
-	tests := []struct {
-		name, deprecated, current string
-	}{
-		{
-			name:       "none",
-			deprecated: "--scheme=none --fault=none --guard=none",
-			current:    "--scheme=no-lock --fault=no-fault --guard=no-guard",
-		},
-		{
-			name:       "all",
-			deprecated: "--scheme=redlock --fault=none --guard=all",
-			current:    "--scheme=redlock --fault=no-fault --guard=reads+writes",
-		},
-	}
-	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) {
-			want := replay(t, strings.Fields(tt.current+" --seed=1")...)
-
-			got := replay(t, strings.Fields(tt.deprecated+" --seed=1")...)
-
-			assert.Equal(t, want, got)
-		})
-	}
 }
 
 func TestHelpBeginsWithTheUsualNames(t *testing.T) {

@@ -76,11 +76,11 @@ func TestRunReturnsStatusThreeForWrongArguments(t *testing.T) {
 		{name: "only a scheme", args: []string{"replay", "--scheme", "redlock"}},
 		{
 			name: "empty results file",
-			args: []string{"replay", "--scheme", "redlock", "--fault", "none", "--guard", "all", "--from", emptyFile},
+			args: []string{"replay", "--scheme", "redlock", "--fault", "no-fault", "--guard", "reads+writes", "--from", emptyFile},
 		},
 		{
 			name: "both flags and a plan",
-			args: []string{"replay", "--scheme", "redlock", "redlock client-pause none counter 2x1 4 1@7:pause,913ms"},
+			args: []string{"replay", "--scheme", "redlock", "redlock client-pause no-guard counter 2x1 4 1@7:pause,913ms"},
 		},
 		{name: "unknown workload", args: []string{"search", "--workload", "no-such-thing"}},
 		{name: "unknown guard", args: []string{"soak", "--guard", "no-such-thing"}},
@@ -154,7 +154,7 @@ func TestHelpAndListSucceed(t *testing.T) {
 // plan.
 func TestReplayPrintsARunFromItsPlanOrResults(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "search.json")
-	cellFlags := []string{"--scheme", "redlock", "--fault", "client-pause", "--guard", "none"}
+	cellFlags := []string{"--scheme", "redlock", "--fault", "client-pause", "--guard", "no-guard"}
 	assertExit(t, asExpected, slices.Concat([]string{"search", "--schedules", "300", "--out", out}, cellFlags)...)
 
 	results, err := report.Load(out)
@@ -173,7 +173,7 @@ func TestReplayPrintsARunFromItsPlanOrResults(t *testing.T) {
 }
 
 func TestReplayPrintsTheScheduleOfASeed(t *testing.T) {
-	cellFlags := []string{"--scheme", "redlock", "--fault", "client-pause", "--guard", "none", "--seed", "7"}
+	cellFlags := []string{"--scheme", "redlock", "--fault", "client-pause", "--guard", "no-guard", "--seed", "7"}
 
 	first, second := replay(t, cellFlags...), replay(t, cellFlags...)
 
@@ -187,7 +187,7 @@ func TestRunPrintsEventsAndWritesResults(t *testing.T) {
 	file := func(name string) string { return filepath.Join(out, partialFolder, name) }
 	completeResults := filepath.Join(out, "results.json")
 	require.NoError(t, os.WriteFile(completeResults, []byte("of a complete run"), 0o644))
-	options := suite.Options{Scenario: "gc-pause", Scheme: "redlock", Guard: "none", Resource: "memory"}
+	options := suite.Options{Scenario: "gc-pause", Scheme: "redlock", Guard: "no-guard", Resource: "memory"}
 
 	printed, results := mustRunSuite(t, runFlags{nodes: "embedded", out: out, Options: options})
 

@@ -163,7 +163,7 @@ func TestConcludeKeepsTheLogsOfUnexpectedResultsAcrossRuns(t *testing.T) {
 
 	searched := report.Cell{
 		World:    report.Sim,
-		Fault:    "none",
+		Fault:    "no-fault",
 		Scheme:   "redlock",
 		Guard:    chaos.NoGuard,
 		Verdict:  chaos.Breaks,

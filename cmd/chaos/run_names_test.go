@@ -13,7 +13,7 @@ import (
 )
 
 func TestRunAcceptsNamesInAnySpelling(t *testing.T) {
-	options := suite.Options{Scenario: "GC_Pause", Scheme: "Red-Lock", Guard: "NONE", Resource: "MEMORY"}
+	options := suite.Options{Scenario: "GC_Pause", Scheme: "Red-Lock", Guard: "NO_GUARD", Resource: "MEMORY"}
 
 	printed, results := mustRunSuite(t, runFlags{nodes: "Embedded", out: t.TempDir(), Options: options})
 
