@@ -90,7 +90,7 @@ type Event struct {
 	Fault FaultKind `json:"fault,omitempty"`
 	// Began, Ended, Died: which fault of that kind it is, such as "late-write". A fault that the
 	// simulation's plans also have is named as in a plan. The restart of a killed master is
-	// "amnesia" if the master was seen to be empty. Old stories have no names.
+	// "amnesia" if the master was seen to be empty. A stored story may lack the names.
 	FaultName string `json:"fault_name,omitempty"`
 	// Began: how far a clock jumps, or else the fault's amount in its plan.
 	Amount time.Duration `json:"amount_ns,omitempty"`

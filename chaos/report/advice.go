@@ -19,8 +19,8 @@ const noLock = "no-lock"
 // one master and on five.
 func Compared() []string { return []string{oneMaster, fiveMasters} }
 
-// advice answers the question most readers have: which lock should we use? It returns nil without
-// an odds table, which results from earlier releases lack.
+// advice answers the question most readers have: which lock should we use? It returns nil for
+// results without an odds table.
 func (r Results) advice() []odds.Advice {
 	if r.Table == nil {
 		return nil

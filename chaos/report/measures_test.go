@@ -29,7 +29,7 @@ func TestTimeWithoutLockShowsWhetherItIncludesDetection(t *testing.T) {
 			want:     "detection + 33 ms",
 		},
 		{
-			name:     "one master, stored by an earlier release",
+			name:     "one master, stored without no_detection",
 			measures: figures.Measures{FailoverMS: 52, Down: []figures.Availability{allGranted, noneGranted}},
 			want:     "detection + 52 ms",
 		},

@@ -103,8 +103,8 @@ func TestTerminalOddsOmitsTheTableIfItAdvisesAgainstRedis(t *testing.T) {
 	assert.NotContains(t, text, "by lease")
 }
 
-func TestLoadAcceptsAnOddsTableFromAnEarlierRelease(t *testing.T) {
-	// Earlier releases counted events in simulated runs, and stored no basis for a figure.
+func TestLoadAcceptsAnOddsTableOfCountedRuns(t *testing.T) {
+	// In this format, a figure counts events in simulated runs, and has no basis.
 	const numbers = "lease=10s,work=2s,rate=6/min,clients=4,round-trip=2ms,lag=2ms,masters=5,pause=1min," +
 		"clock-step=1min,restart=100ms,outage=1min,down-after=30s,fsync=1s,seed=8"
 	const stored = `{"meta": {}, "cells": [], "table": {

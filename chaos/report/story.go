@@ -44,7 +44,7 @@ func (s Story) Faults() (lines []string) {
 // SaveStories writes stories to path as JSON.
 func SaveStories(path string, stories []Story) error { return save("the stories", path, stories) }
 
-// LoadStories reads a stories file written by any release.
+// LoadStories reads a stories file in any of its formats.
 func LoadStories(path string) ([]Story, error) {
 	stories, err := load[[]Story]("the stories", path)
 	for i := range stories {

@@ -134,7 +134,7 @@ var faultLabels = map[string]string{
 	failedOver:    "fails over to its replica",
 }
 
-// began describes the injection of a fault. Old stories record only the fault's kind.
+// began describes the injection of a fault. A stored story may record only the fault's kind.
 func (l *labeler) began(e chaos.Event) string {
 	holds := slices.ContainsFunc(l.holders, func(grant chaos.Event) bool { return grant.Actor == e.Actor })
 	switch {

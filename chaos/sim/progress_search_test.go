@@ -37,8 +37,8 @@ func TestSearchFindsNoStallOnEvenNumbersOfMasters(t *testing.T) {
 	}
 }
 
-// Each of these plans stalls version 0.3. They are stored because the search can need hundreds of
-// schedules to generate a similar one.
+// Each of these plans exposes a bug that stalls the lock. They are stored because the search can need
+// hundreds of schedules to generate a similar one.
 func TestRunMakesProgressInHardPlans(t *testing.T) {
 	plans, err := os.ReadFile("testdata/progress.txt")
 	require.NoError(t, err)

@@ -142,8 +142,8 @@ func loadShardFile(path string) (shardFile, error) {
 // duplicates reports whether f is a copy of other, or a rerun with the same results.
 func (f shardFile) duplicates(other shardFile) bool {
 	if len(f.Shards) == 0 {
-		// Older files do not identify their shard. Different shards can have equal cells, so the
-		// start time and the duration must match too.
+		// Results without the field shards do not identify their shard. Different shards can have equal
+		// cells, so the start time and the duration must match too.
 		return reflect.DeepEqual(f.Results, other.Results)
 	}
 	return slices.Equal(f.Shards, other.Shards) && reflect.DeepEqual(f.Cells, other.Cells)

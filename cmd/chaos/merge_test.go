@@ -129,17 +129,17 @@ func TestMergeCountsADuplicateOnce(t *testing.T) {
 	assertMergedRuns(t, 10)
 }
 
-// Older files do not record their shards, so merge can recognize only copies.
-func TestMergeDetectsDuplicatesInTheOlderFormat(t *testing.T) {
+// In results without the field shards, merge can recognize only copies.
+func TestMergeDetectsDuplicatesWithoutShards(t *testing.T) {
 	t.Chdir(t.TempDir())
 	mustRunLine(t, tenSchedules+"--out a.json")
-	older, err := report.Load("a.json")
+	results, err := report.Load("a.json")
 	require.NoError(t, err)
-	older.Shards = nil // as in the files of earlier releases
-	require.NoError(t, older.Save("a.json"))
-	require.NoError(t, older.Save("copy.json"))
-	older.Meta.DurationS++ // a different search
-	require.NoError(t, older.Save("b.json"))
+	results.Shards = nil
+	require.NoError(t, results.Save("a.json"))
+	require.NoError(t, results.Save("copy.json"))
+	results.Meta.DurationS++ // a different search
+	require.NoError(t, results.Save("b.json"))
 
 	mustRunLine(t, "merge a.json copy.json b.json")
 

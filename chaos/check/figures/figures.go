@@ -46,7 +46,7 @@ type Measures struct {
 }
 
 // OmitsDetection reports whether FailoverMS excludes the time a real system needs to detect a dead
-// master. In results from earlier releases, the only sign of this is that there is a single master,
+// master. In results without the field no_detection, the only sign of this is a single master,
 // so that Down has only two entries.
 func (m Measures) OmitsDetection() bool { return m.NoDetection || m.FailoverMS > 0 && len(m.Down) == 2 }
 

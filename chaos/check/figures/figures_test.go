@@ -89,7 +89,7 @@ func TestWithDownDistinguishesUnavailableFromUnmeasured(t *testing.T) {
 }
 
 // A failover time may omit the time needed to detect the dead master. Current results mark this
-// with NoDetection. In results of earlier releases, the only sign is that there is a single master.
+// with NoDetection. In results without that field, the only sign is that there is a single master.
 func TestOmitsDetectionRecognizesUnmarkedResultsOfOneMaster(t *testing.T) {
 	// Down has an entry for each number of stopped masters, from none to a majority.
 	oneMaster, fiveMasters := make([]Availability, 2), make([]Availability, 4)
