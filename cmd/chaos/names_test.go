@@ -47,3 +47,12 @@ func TestReplayTranslatesTheNamesOfAStoredPlan(t *testing.T) {
 		})
 	}
 }
+
+func TestUnknownFlagSaysWhereTheFlagsAreListed(t *testing.T) {
+	root := rootCommand()
+	root.SetArgs([]string{"run", "--tell"})
+
+	err := root.ExecuteContext(t.Context())
+
+	assert.EqualError(t, err, "unknown flag: --tell\nchaos run --help lists the flags")
+}
