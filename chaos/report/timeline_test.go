@@ -296,7 +296,7 @@ func TestSearchStoryCountsOnlyItsOwnSchedule(t *testing.T) {
 	assert.Equal(t, "breaks (1 overlap, 1 corrupted)", view.Summary)
 }
 
-// The events of old stories lack the fields from which most labels are made.
+// The events of these stories lack the fields from which most labels are made.
 func TestTimelineRendersStoredStories(t *testing.T) {
 	paths, err := filepath.Glob("../../internal/suites/stored/testdata/results/*/*-stories.json")
 	require.NoError(t, err)

@@ -11,9 +11,8 @@ import (
 
 var masterHang = Fault{
 	Name: "master-hang", About: "a master hangs and later resumes",
-	OfMaster: true,
-	Uses:     []injection{hangs},
-	Draw:     func(b *planBuilder) { b.add("hang", b.master(), b.length()) },
+	Uses: []injection{hangs},
+	Draw: func(b *planBuilder) { b.add("hang", b.master(), b.length()) },
 }
 
 var hangs = injection{
@@ -34,8 +33,7 @@ var hangs = injection{
 
 var masterRestart = Fault{
 	Name: "master-restart", About: "a master is killed and restarts immediately with its data",
-	OfMaster: true,
-	Uses:     []injection{cuts, restarts},
+	Uses: []injection{cuts, restarts},
 	Draw: func(b *planBuilder) {
 		b.maybePartition()
 		b.add("restart", b.master(), 0)
@@ -55,8 +53,7 @@ var restarts = injection{
 
 var masterAmnesia = Fault{
 	Name: "master-amnesia", About: "a master is killed and restarts empty",
-	OfMaster: true,
-	Uses:     []injection{cuts, restartsEmpty},
+	Uses: []injection{cuts, restartsEmpty},
 	Draw: func(b *planBuilder) {
 		b.maybePartition()
 		b.add("amnesia", b.master(), 0)
@@ -77,8 +74,7 @@ var restartsEmpty = injection{
 
 var masterPowerLoss = Fault{
 	Name: "master-power-loss", About: "a master loses power, and with it its latest writes",
-	OfMaster: true,
-	Uses:     []injection{cuts, losesPower},
+	Uses: []injection{cuts, losesPower},
 	Draw: func(b *planBuilder) {
 		b.maybePartition()
 		b.add("power-loss", b.master(), b.lag())
@@ -99,8 +95,7 @@ var losesPower = injection{
 
 var failover = Fault{
 	Name: "failover", About: "a master fails over to a lagging replica",
-	OfMaster: true,
-	Uses:     []injection{cuts, failsOver},
+	Uses: []injection{cuts, failsOver},
 	Draw: func(b *planBuilder) {
 		b.maybePartition()
 		b.add("forget", b.master(), b.lag())
@@ -122,8 +117,7 @@ var failsOver = injection{
 
 var masterClockForward = Fault{
 	Name: "master-clock-forward", About: "a master's clock jumps ahead",
-	OfMaster: true,
-	Uses:     []injection{cuts, stepsMasterClock},
+	Uses: []injection{cuts, stepsMasterClock},
 	Draw: func(b *planBuilder) {
 		b.maybePartition()
 		b.add("clock", b.master(), b.length())
@@ -132,8 +126,7 @@ var masterClockForward = Fault{
 
 var masterClockBack = Fault{
 	Name: "master-clock-back", About: "a master's clock jumps back",
-	OfMaster: true,
-	Uses:     []injection{cuts, stepsMasterClock},
+	Uses: []injection{cuts, stepsMasterClock},
 	Draw: func(b *planBuilder) {
 		b.maybePartition()
 		b.add("clock", b.master(), -b.length())
@@ -154,8 +147,7 @@ var stepsMasterClock = injection{
 
 var eviction = Fault{
 	Name: "eviction", About: "masters under memory pressure evict keys that have a TTL",
-	OfMaster: true,
-	Uses:     []injection{evicts},
+	Uses: []injection{evicts},
 	Draw: func(b *planBuilder) {
 		for range 1 + b.IntN(b.masters) {
 			b.add("evict", b.master(), 0)
