@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"context"
 	"errors"
 	"sync"
 
@@ -12,6 +13,17 @@ import (
 type FencedValue interface {
 	Read(token redlock.Token) (int, error)
 	Write(token redlock.Token, value int) error
+}
+
+// A fencedMemory is an integer protected by a [fence.Value].
+type fencedMemory struct{ guard *fence.Value[int] }
+
+func (f fencedMemory) Read(token redlock.Token) (int, error) {
+	return f.guard.Read(context.Background(), token)
+}
+
+func (f fencedMemory) Write(token redlock.Token, value int) error {
+	return f.guard.Write(context.Background(), token, value)
 }
 
 // The range of tokens that package fence accepts.

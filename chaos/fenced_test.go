@@ -17,8 +17,8 @@ func TestFencedStoreLetsPackageFenceDecide(t *testing.T) {
 	const staleToken, currentToken = 33, 34
 	const staleValue, currentValue = 8, 7
 	value := fence.NewValue(0)
-	store := NewFenced(GuardReadsWrites, value)
-	require.NoError(t, value.Write(currentToken, currentValue)) // bypasses the store
+	store := NewFenced(GuardReadsWrites, fencedMemory{value})
+	require.NoError(t, value.Write(t.Context(), currentToken, currentValue)) // bypasses the store
 
 	err := store.Write(staleToken, Snapshot{}, staleValue)
 	assert.ErrorIs(t, err, ErrStale)

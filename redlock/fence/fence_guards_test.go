@@ -1,6 +1,7 @@
 package fence_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -212,8 +213,12 @@ func newMemory(testing.TB) resource { return inMemory{new(fence.Value[int])} }
 // inMemory is a resource that fence.Value guards.
 type inMemory struct{ value *fence.Value[int] }
 
-func (m inMemory) read(token redlock.Token) (int, error)      { return m.value.Read(token) }
-func (m inMemory) write(token redlock.Token, value int) error { return m.value.Write(token, value) }
+func (m inMemory) read(token redlock.Token) (int, error) {
+	return m.value.Read(context.Background(), token)
+}
+func (m inMemory) write(token redlock.Token, value int) error {
+	return m.value.Write(context.Background(), token, value)
+}
 
 // inFile is a resource that fence.File guards.
 type inFile struct {
@@ -226,7 +231,7 @@ func newFile(t testing.TB) resource {
 }
 
 func (f inFile) read(token redlock.Token) (int, error) {
-	text, err := f.file.Read(token)
+	text, err := f.file.Read(context.Background(), token)
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0, nil
 	}
@@ -234,7 +239,7 @@ func (f inFile) read(token redlock.Token) (int, error) {
 }
 
 func (f inFile) write(token redlock.Token, value int) error {
-	return f.file.Write(token, fmt.Append(nil, value))
+	return f.file.Write(context.Background(), token, fmt.Append(nil, value))
 }
 
 // inRedis is a resource that fence.Redis guards.

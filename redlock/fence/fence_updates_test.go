@@ -1,6 +1,7 @@
 package fence_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -108,7 +109,7 @@ type unguardedReads struct {
 func (w *unguardedReads) read(redlock.Token) (int, error) { return w.value, nil }
 
 func (w *unguardedReads) write(token redlock.Token, value int) error {
-	return w.guard.Do(token, func() error {
+	return w.guard.Do(context.Background(), token, func() error {
 		w.value = value
 		return nil
 	})

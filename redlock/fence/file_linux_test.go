@@ -1,6 +1,7 @@
 package fence_test
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"io/fs"
@@ -36,7 +37,7 @@ func TestWriteKeepsTheAccessControlList(t *testing.T) {
 	for _, path := range []string{"with-acl", "without-acl"} {
 		before := readACL(path)
 
-		require.NoError(t, fence.NewFile(path).Write(33, []byte("new")))
+		require.NoError(t, fence.NewFile(path).Write(t.Context(), 33, []byte("new")))
 
 		assert.Equal(t, before, readACL(path), "ACL of the file %q", path)
 	}
@@ -134,14 +135,14 @@ func asUser(t *testing.T, user int, do func() error) error {
 // reading returns a function that reads file with token.
 func reading(file *fence.File, token redlock.Token) func() error {
 	return func() error {
-		_, err := file.Read(token)
+		_, err := file.Read(context.Background(), token)
 		return err
 	}
 }
 
 // writing returns a function that writes file with token.
 func writing(file *fence.File, token redlock.Token) func() error {
-	return func() error { return file.Write(token, []byte("new")) }
+	return func() error { return file.Write(context.Background(), token, []byte("new")) }
 }
 
 // The extended attributes in which Linux stores access control lists (ACLs).

@@ -29,7 +29,7 @@ import (
 func newReport(t *testing.T) *fence.File {
 	t.Chdir(t.TempDir())
 	file := fence.NewFile("report")
-	require.NoError(t, file.Write(33, []byte("old")))
+	require.NoError(t, file.Write(t.Context(), 33, []byte("old")))
 	return file
 }
 
@@ -44,17 +44,17 @@ func assertContents(t *testing.T, path, want string) {
 func TestReadOfAMissingFileRecordsTheToken(t *testing.T) {
 	t.Chdir(t.TempDir())
 
-	_, err := fence.NewFile("report").Read(34)
+	_, err := fence.NewFile("report").Read(t.Context(), 34)
 
 	require.ErrorIs(t, err, fs.ErrNotExist)
-	requireStale(t, fence.NewFile("report").Write(33, nil), fence.StaleError{Token: 33, Seen: 34})
+	requireStale(t, fence.NewFile("report").Write(t.Context(), 33, nil), fence.StaleError{Token: 33, Seen: 34})
 }
 
 // Callers treat ErrNotExist as an empty file, which is safe only if the token was recorded.
 func TestReadDoesNotReportAMissingFolderAsAMissingFile(t *testing.T) {
 	t.Chdir(t.TempDir())
 
-	_, err := fence.NewFile("unmounted/report").Read(34)
+	_, err := fence.NewFile("unmounted/report").Read(t.Context(), 34)
 
 	require.Error(t, err)
 	assert.NotErrorIs(t, err, fs.ErrNotExist)
@@ -62,11 +62,11 @@ func TestReadDoesNotReportAMissingFolderAsAMissingFile(t *testing.T) {
 
 func TestOpenShowsNoLaterWrite(t *testing.T) {
 	file := newReport(t)
-	opened, err := file.Open(33)
+	opened, err := file.Open(t.Context(), 33)
 	require.NoError(t, err)
 	defer opened.Close()
 
-	require.NoError(t, file.Write(34, []byte("new")))
+	require.NoError(t, file.Write(t.Context(), 34, []byte("new")))
 
 	require.NoError(t, iotest.TestReader(opened, []byte("old")))
 }
@@ -79,11 +79,11 @@ func TestWriteKeepsTheFileIfItsInputFails(t *testing.T) {
 		for _, failure := range assortedErrors {
 			for _, start := range []string{"", "partial"} { // the input fails at once, or halfway
 				input := io.MultiReader(strings.NewReader(start), iotest.ErrReader(failure))
-				require.ErrorIs(t, file.WriteFrom(34, input), failure)
+				require.ErrorIs(t, file.WriteFrom(t.Context(), 34, input), failure)
 			}
 		}
 		// The failed writes have recorded their token, and a stale write does not read its input.
-		requireStale(t, file.WriteFrom(33, iotest.ErrReader(errFailure)), fence.StaleError{Token: 33, Seen: 34})
+		requireStale(t, file.WriteFrom(t.Context(), 33, iotest.ErrReader(errFailure)), fence.StaleError{Token: 33, Seen: 34})
 	}
 
 	assertContents(t, "report", "old")
@@ -97,9 +97,9 @@ func TestWriteKeepsTheFileIfItsInputFails(t *testing.T) {
 func TestFileCreatesNothingForAnInvalidToken(t *testing.T) {
 	t.Chdir(t.TempDir())
 
-	_, err := fence.NewFile("report").Read(0)
+	_, err := fence.NewFile("report").Read(t.Context(), 0)
 	require.ErrorIs(t, err, redlock.ErrInvalid)
-	require.ErrorIs(t, fence.NewFile("report").Write(0, nil), redlock.ErrInvalid)
+	require.ErrorIs(t, fence.NewFile("report").Write(t.Context(), 0, nil), redlock.ErrInvalid)
 
 	created, err := filepath.Glob("*")
 	require.NoError(t, err)
@@ -115,7 +115,7 @@ func TestWriteDoesNotHoldItsContentsInMemory(t *testing.T) {
 
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	require.NoError(t, fence.NewFileWithoutSync(path).WriteFrom(33, io.LimitReader(zeros, size)))
+	require.NoError(t, fence.NewFileWithoutSync(path).WriteFrom(t.Context(), 33, io.LimitReader(zeros, size)))
 	runtime.ReadMemStats(&after)
 
 	info, err := os.Stat(path)
@@ -143,8 +143,8 @@ func TestFileHasOneTokenForAllItsNames(t *testing.T) {
 	names := []string{"link", "a/up", "deep/../up", "around", absolute}
 	for i, name := range names {
 		token := redlock.Token(34 + i)
-		require.NoError(t, fence.NewFile(name).Write(token, []byte(name)))
-		requireStale(t, file.Write(token-1, nil), fence.StaleError{Token: token - 1, Seen: token})
+		require.NoError(t, fence.NewFile(name).Write(t.Context(), token, []byte(name)))
+		requireStale(t, file.Write(t.Context(), token-1, nil), fence.StaleError{Token: token - 1, Seen: token})
 		assertContents(t, "report", name)
 	}
 }
@@ -153,7 +153,7 @@ func TestWriteCreatesTheTargetOfADanglingSymlink(t *testing.T) {
 	t.Chdir(t.TempDir())
 	require.NoError(t, os.Symlink("target", "link"))
 
-	require.NoError(t, fence.NewFile("link").Write(33, []byte("new")))
+	require.NoError(t, fence.NewFile("link").Write(t.Context(), 33, []byte("new")))
 
 	assertContents(t, "target", "new")
 }
@@ -165,9 +165,9 @@ func TestFileRefusesWhatIsNotARegularFile(t *testing.T) {
 	require.NoError(t, syscall.Mkfifo("pipe", 0o644))
 
 	for _, path := range []string{"", ".", "folder", "folder/", "loop", "pipe"} {
-		_, err := fence.NewFile(path).Read(33)
+		_, err := fence.NewFile(path).Read(t.Context(), 33)
 		require.ErrorIs(t, err, redlock.ErrInvalid, "read %q", path)
-		require.ErrorIs(t, fence.NewFile(path).Write(33, nil), redlock.ErrInvalid, "write %q", path)
+		require.ErrorIs(t, fence.NewFile(path).Write(t.Context(), 33, nil), redlock.ErrInvalid, "write %q", path)
 	}
 }
 
@@ -183,7 +183,7 @@ func TestWriteKeepsPermissionsAndOwner(t *testing.T) {
 	require.NoError(t, os.Chown("report", uid, gid))
 	require.NoError(t, os.Chmod("report", 0o660))
 
-	require.NoError(t, fence.NewFile("report").Write(33, []byte("new")))
+	require.NoError(t, fence.NewFile("report").Write(t.Context(), 33, []byte("new")))
 
 	wantModes := map[string]fs.FileMode{
 		"report":              0o660,
@@ -221,8 +221,8 @@ func TestFileRefusesEveryTokenIfItsRecordIsCorrupt(t *testing.T) {
 				require.NoError(t, os.WriteFile(".report.fence/token/"+name, nil, 0o644))
 			}
 
-			_, readErr := file.Read(34)
-			writeErr := file.Write(34, nil)
+			_, readErr := file.Read(t.Context(), 34)
+			writeErr := file.Write(t.Context(), 34, nil)
 
 			assert.ErrorContains(t, readErr, "corrupt")
 			assert.ErrorContains(t, writeErr, "corrupt")
@@ -243,7 +243,7 @@ func TestRecordInUseLooksNeitherOldNorEmpty(t *testing.T) {
 			require.NoError(t, os.Chtimes(path, aYearAgo, aYearAgo))
 		}
 
-		_, err := file.Read(token)
+		_, err := file.Read(t.Context(), token)
 
 		require.NoError(t, err)
 		for path, info := range statReportRecord(t) {

@@ -1,6 +1,7 @@
 package fence_test
 
 import (
+	"context"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -22,15 +23,15 @@ func TestDoRecordsTheTokenEvenIfTheOperationFails(t *testing.T) {
 			assert.Fail(t, "a refused operation ran")
 			return nil
 		}
-		requireStale(t, g.Do(ourToken, notRun), fence.StaleError{Token: ourToken, Seen: laterToken})
-		require.ErrorIs(t, g.Do(0, notRun), redlock.ErrInvalid)
-		require.NoError(t, g.Do(laterToken, noop))
+		requireStale(t, g.Do(t.Context(), ourToken, notRun), fence.StaleError{Token: ourToken, Seen: laterToken})
+		require.ErrorIs(t, g.Do(t.Context(), 0, notRun), redlock.ErrInvalid)
+		require.NoError(t, g.Do(t.Context(), laterToken, noop))
 	}
 
 	t.Run("success", func(t *testing.T) {
 		var g fence.Guard
 
-		err := g.Do(laterToken, noop)
+		err := g.Do(t.Context(), laterToken, noop)
 
 		assert.NoError(t, err)
 		requireRecorded(t, &g)
@@ -39,7 +40,7 @@ func TestDoRecordsTheTokenEvenIfTheOperationFails(t *testing.T) {
 	t.Run("error", func(t *testing.T) {
 		var g fence.Guard
 
-		err := g.Do(laterToken, func() error { return errFailure })
+		err := g.Do(t.Context(), laterToken, func() error { return errFailure })
 
 		assert.Same(t, errFailure, err)
 		requireRecorded(t, &g)
@@ -49,7 +50,7 @@ func TestDoRecordsTheTokenEvenIfTheOperationFails(t *testing.T) {
 		var g fence.Guard
 
 		assert.PanicsWithValue(t, errFailure, func() {
-			g.Do(laterToken, func() error { panic(errFailure) })
+			g.Do(t.Context(), laterToken, func() error { panic(errFailure) })
 		})
 
 		requireRecorded(t, &g)
@@ -71,7 +72,7 @@ func TestDoRunsOneOperationAtATime(t *testing.T) {
 	for range 8 {
 		all.Go(func() {
 			for range 50 {
-				assert.NoError(t, g.Do(ourToken, operation))
+				assert.NoError(t, g.Do(t.Context(), ourToken, operation))
 			}
 		})
 	}
@@ -81,17 +82,17 @@ func TestDoRunsOneOperationAtATime(t *testing.T) {
 func TestGuardsSeparateResources(t *testing.T) {
 	var g fence.Guards
 
-	err := g.Do("a", laterToken, func() error {
-		return g.Do("b", ourToken, noop) // while the operation on "a" is running
+	err := g.Do(t.Context(), "a", laterToken, func() error {
+		return g.Do(t.Context(), "b", ourToken, noop) // while the operation on "a" is running
 	})
 
 	require.NoError(t, err)
-	requireStale(t, g.Do("a", ourToken, noop), fence.StaleError{Token: ourToken, Seen: laterToken})
-	assert.NoError(t, g.Do("b", ourToken, noop))
+	requireStale(t, g.Do(t.Context(), "a", ourToken, noop), fence.StaleError{Token: ourToken, Seen: laterToken})
+	assert.NoError(t, g.Do(t.Context(), "b", ourToken, noop))
 }
 
 func TestGuardsReturnTheOperationsErrorAndKeepItsToken(t *testing.T) {
-	methods := map[string]func(*fence.Guards, string, redlock.Token, func() error) error{
+	methods := map[string]func(*fence.Guards, context.Context, string, redlock.Token, func() error) error{
 		"Do":   (*fence.Guards).Do,
 		"Read": (*fence.Guards).Read,
 	}
@@ -101,11 +102,11 @@ func TestGuardsReturnTheOperationsErrorAndKeepItsToken(t *testing.T) {
 				var g fence.Guards
 				fail := func() error { return failure }
 
-				err := call(&g, "a", laterToken, fail)
+				err := call(&g, t.Context(), "a", laterToken, fail)
 
 				assertSameError(t, failure, err)
-				requireStale(t, call(&g, "a", ourToken, fail), fence.StaleError{Token: ourToken, Seen: laterToken})
-				require.ErrorIs(t, call(&g, "a", 0, fail), redlock.ErrInvalid)
+				requireStale(t, call(&g, t.Context(), "a", ourToken, fail), fence.StaleError{Token: ourToken, Seen: laterToken})
+				require.ErrorIs(t, call(&g, t.Context(), "a", 0, fail), redlock.ErrInvalid)
 			}
 		})
 	}
@@ -113,9 +114,9 @@ func TestGuardsReturnTheOperationsErrorAndKeepItsToken(t *testing.T) {
 
 func TestValueReturnsNothingToAStaleReader(t *testing.T) {
 	var v fence.Value[string]
-	require.NoError(t, v.Write(laterToken, "new"))
+	require.NoError(t, v.Write(t.Context(), laterToken, "new"))
 
-	got, err := v.Read(ourToken)
+	got, err := v.Read(t.Context(), ourToken)
 
 	assert.ErrorIs(t, err, fence.ErrStale)
 	assert.Empty(t, got)

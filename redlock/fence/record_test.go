@@ -3,6 +3,7 @@
 package fence
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -73,7 +74,7 @@ func tryEveryInterleaving(t *testing.T, d disk, race takeover) error {
 		for laterSteps, laterEnded := 1, false; !laterEnded; laterSteps++ {
 			file := &File{path: filepath.Join(t.TempDir(), "data"), disk: d}
 			if race.used {
-				require.NoError(t, file.Write(32, []byte("old")))
+				require.NoError(t, file.Write(t.Context(), 32, []byte("old")))
 			}
 			operation := reads(33)
 			if race.earlyWrites {
@@ -100,7 +101,7 @@ func continueBoth(file *File, early, later *process, race takeover) error {
 	want := found
 	if race.laterWrites {
 		want = "new"
-		err = errors.Join(err, file.Write(34, []byte(want)))
+		err = errors.Join(err, file.Write(context.Background(), 34, []byte(want)))
 	}
 
 	early.finish()
@@ -140,7 +141,7 @@ func continueBoth(file *File, early, later *process, race takeover) error {
 func TestFileRefusesEachOfSeveralStoppedWriters(t *testing.T) {
 	for steps, finished := 1, false; !finished; steps++ {
 		file := NewFileWithoutSync(filepath.Join(t.TempDir(), "data"))
-		require.NoError(t, file.Write(33, []byte("old")))
+		require.NoError(t, file.Write(t.Context(), 33, []byte("old")))
 		var writers []*process
 		for range 3 {
 			writer := startProcess(file.disk, file.path, writes(33))
@@ -149,7 +150,7 @@ func TestFileRefusesEachOfSeveralStoppedWriters(t *testing.T) {
 			finished = writer.ended
 		}
 
-		_, err := file.Read(34)
+		_, err := file.Read(t.Context(), 34)
 		require.NoError(t, err)
 		// This write bypasses the guard, so that only the read can have deleted the drafts.
 		require.NoError(t, os.WriteFile(file.path, []byte("new"), 0o644))
@@ -211,7 +212,7 @@ func TestWriteSyncsEachStepBeforeTheNext(t *testing.T) {
 		return err
 	})
 
-	require.NoError(t, file.Write(33, []byte("new")))
+	require.NoError(t, file.Write(t.Context(), 33, []byte("new")))
 
 	want := []string{
 		// Create the record.
@@ -278,7 +279,7 @@ func failEachCallOfTakeover(t *testing.T, operation func(*File) (string, error),
 	for failingCall := 1; ; failingCall++ {
 		folder := t.TempDir()
 		file := NewFileWithoutSync(filepath.Join(folder, "data"))
-		require.NoError(t, file.Write(33, []byte("old")))
+		require.NoError(t, file.Write(t.Context(), 33, []byte("old")))
 		earlierDraft := filepath.Join(folder, ".data.fence", "33"+draftInfix+"A")
 		require.NoError(t, os.WriteFile(earlierDraft, nil, 0o644))
 
@@ -361,7 +362,7 @@ func (p *process) finish() {
 // reads returns an operation that reads the file, and treats a missing file as empty.
 func reads(token redlock.Token) func(*File) (string, error) {
 	return func(f *File) (string, error) {
-		text, err := f.Read(token)
+		text, err := f.Read(context.Background(), token)
 		if errors.Is(err, fs.ErrNotExist) {
 			err = nil
 		}
@@ -371,7 +372,9 @@ func reads(token redlock.Token) func(*File) (string, error) {
 
 // writes returns an operation that writes "written by TOKEN".
 func writes(token redlock.Token) func(*File) (string, error) {
-	return func(f *File) (string, error) { return "", f.Write(token, fmt.Append(nil, "written by ", token)) }
+	return func(f *File) (string, error) {
+		return "", f.Write(context.Background(), token, fmt.Append(nil, "written by ", token))
+	}
 }
 
 // A watchedDisk calls a hook before each operation, and fails the operation if the hook fails.

@@ -18,10 +18,10 @@ import (
 func TestGuardsKeepTheTokenOfAReusedName(t *testing.T) {
 	var guards fence.Guards
 
-	testenv.Reused("item", func(name string) { require.NoError(t, guards.Do(name, laterToken, noop)) })
-	testenv.Reused("item", func(name string) { require.NoError(t, guards.Read(name, laterToken+1, noop)) })
+	testenv.Reused("item", func(name string) { require.NoError(t, guards.Do(t.Context(), name, laterToken, noop)) })
+	testenv.Reused("item", func(name string) { require.NoError(t, guards.Read(t.Context(), name, laterToken+1, noop)) })
 
-	requireStale(t, guards.Do("item", ourToken, noop), fence.StaleError{Token: ourToken, Seen: laterToken + 1})
+	requireStale(t, guards.Do(t.Context(), "item", ourToken, noop), fence.StaleError{Token: ourToken, Seen: laterToken + 1})
 }
 
 func TestConstructorsCopyTheirNames(t *testing.T) {
@@ -50,7 +50,7 @@ func TestConstructorsCopyTheirNames(t *testing.T) {
 		t.Chdir(t.TempDir()) // an overwritten path must not create files in the source tree
 		testenv.Reused(path, func(path string) { file = fence.NewFile(path) })
 
-		require.NoError(t, file.Write(ourToken, nil))
+		require.NoError(t, file.Write(t.Context(), ourToken, nil))
 
 		assert.FileExists(t, path)
 	})
@@ -73,7 +73,7 @@ func TestValueCopiesAStringOrASlice(t *testing.T) {
 		testenv.Reused("open", func(state string) { text = fence.NewValue(state) })
 		assert.Equal(t, "open", mustRead(t, text))
 
-		testenv.Reused("paid", func(state string) { require.NoError(t, text.Write(ourToken, state)) })
+		testenv.Reused("paid", func(state string) { require.NoError(t, text.Write(t.Context(), ourToken, state)) })
 		assert.Equal(t, "paid", mustRead(t, text))
 	})
 
@@ -99,7 +99,7 @@ func TestValueCopiesAStringOrASlice(t *testing.T) {
 		assert.Nil(t, mustRead(t, contents), "a nil slice must stay nil")
 
 		body := []byte("paid")
-		require.NoError(t, contents.Write(ourToken, body))
+		require.NoError(t, contents.Write(t.Context(), ourToken, body))
 		clear(body)
 
 		assert.Equal(t, "paid", string(mustRead(t, contents)))
@@ -109,7 +109,7 @@ func TestValueCopiesAStringOrASlice(t *testing.T) {
 // mustRead reads v with ourToken.
 func mustRead[T any](t *testing.T, v *fence.Value[T]) T {
 	t.Helper()
-	got, err := v.Read(ourToken)
+	got, err := v.Read(t.Context(), ourToken)
 	require.NoError(t, err)
 	return got
 }

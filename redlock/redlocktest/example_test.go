@@ -36,14 +36,14 @@ func ExampleExplore() {
 				write := func() error { stock.Store(n - 1); return nil }
 				err := p.Step(ctx, "read", func(context.Context) error {
 					if guardRead {
-						return guard.Do(l.Token(), read)
+						return guard.Do(ctx, l.Token(), read)
 					}
 					return read()
 				})
 				if err != nil {
 					return err
 				}
-				return p.Step(ctx, "write", func(context.Context) error { return guard.Do(l.Token(), write) })
+				return p.Step(ctx, "write", func(context.Context) error { return guard.Do(ctx, l.Token(), write) })
 			})
 		}
 		redlocktest.Explore(t, redlocktest.Scenario{

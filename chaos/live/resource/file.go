@@ -61,10 +61,12 @@ func parseNumber(text []byte, err error) (int, error) {
 // A fencedFile is an integer protected by a [fence.File].
 type fencedFile struct{ guard *fence.File }
 
-func (f fencedFile) Read(token redlock.Token) (int, error) { return parseNumber(f.guard.Read(token)) }
+func (f fencedFile) Read(token redlock.Token) (int, error) {
+	return parseNumber(f.guard.Read(context.Background(), token))
+}
 
 func (f fencedFile) Write(token redlock.Token, value int) error {
-	return f.guard.Write(token, fmt.Append(nil, value))
+	return f.guard.Write(context.Background(), token, fmt.Append(nil, value))
 }
 
 // A fileStore is a file protected by a guard that package fence does not provide. Files have no

@@ -23,9 +23,9 @@ func TestFileOpensStoredFiles(t *testing.T) {
 		require.NoError(t, os.CopyFS(dir, os.DirFS(path)))
 		file := fence.NewFile(filepath.Join(dir, "report.csv"))
 
-		require.ErrorIs(t, file.Write(storedToken-1, []byte("stale")), fence.ErrStale)
+		require.ErrorIs(t, file.Write(t.Context(), storedToken-1, []byte("stale")), fence.ErrStale)
 
-		got, err := file.Read(storedToken + 1)
+		got, err := file.Read(t.Context(), storedToken+1)
 		require.NoError(t, err)
 		assert.Equal(t, want, string(got))
 
@@ -34,7 +34,7 @@ func TestFileOpensStoredFiles(t *testing.T) {
 		require.NoError(t, err)
 		assert.Empty(t, drafts)
 
-		require.NoError(t, file.Write(storedToken+1, []byte("new")))
+		require.NoError(t, file.Write(t.Context(), storedToken+1, []byte("new")))
 		assert.Equal(t, "new", readFile(t, filepath.Join(dir, "report.csv")))
 	})
 }

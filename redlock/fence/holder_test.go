@@ -1,0 +1,101 @@
+package fence_test
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/lockctx"
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/fence"
+	"github.com/quorumlock/quorumlock/redlock/redlocktest"
+)
+
+// twin acquires a lock on new masters whose clocks stand still, so all twins have the same token.
+func twin(ctx context.Context, t *testing.T, name string, opts ...redlock.Option) *redlock.Lock {
+	t.Helper()
+	locks := redlocktest.New(t, redlock.WithClock(clock.NewVirtual(time.Unix(1_800_000_000, 0))))
+	l, err := locks.TryAcquire(ctx, name, opts...)
+	require.NoError(t, err)
+	return l
+}
+
+func holderOf(l *redlock.Lock) string { return fence.HolderFrom(l.Context(), l.Token()) }
+
+func TestHolderFromTellsGrantsWithOneTokenApart(t *testing.T) {
+	a, b := twin(t.Context(), t, "lock"), twin(t.Context(), t, "lock")
+	require.Equal(t, a.Token(), b.Token())
+	bound, cancel := a.Bind(t.Context())
+	defer cancel()
+
+	assert.Regexp(t, fmt.Sprintf(`^%d-[0-9a-f]{16}$`, a.Token()), holderOf(a))
+	assert.NotEqual(t, holderOf(a), holderOf(b))
+	assert.Equal(t, holderOf(a), fence.HolderFrom(bound, a.Token()))
+	assert.Equal(t, holderOf(a), fence.HolderFrom(context.WithoutCancel(bound), a.Token()))
+}
+
+func TestHolderFromFindsNoHolderForABareToken(t *testing.T) {
+	l, reader := twin(t.Context(), t, "lock"), twin(t.Context(), t, "lock", redlock.WithShared())
+
+	assert.Empty(t, fence.HolderFrom(t.Context(), l.Token()), "a context without the lock")
+	assert.Empty(t, fence.HolderFrom(l.Context(), l.Token()+1), "another token")
+	assert.Empty(t, holderOf(reader), "a reader")
+}
+
+func TestHolderFromPrefersTheOutermostLock(t *testing.T) {
+	t.Run("nested calls", func(t *testing.T) {
+		outer := twin(t.Context(), t, "outer")
+		inner := twin(outer.Context(), t, "inner")
+		require.Equal(t, outer.Token(), inner.Token())
+
+		assert.Equal(t, holderOf(outer), holderOf(inner))
+	})
+
+	t.Run("a set", func(t *testing.T) {
+		locks := redlocktest.New(t, redlock.WithClock(clock.NewVirtual(time.Unix(1_800_000_000, 0))))
+		set, err := locks.AcquireAll(t.Context(), []string{"a", "b", "c"})
+		require.NoError(t, err)
+		first := set.Lock("a")
+		require.Equal(t, first.Token(), set.Lock("c").Token())
+
+		assert.Equal(t, holderOf(first), fence.HolderFrom(set.Context(), first.Token()))
+		assert.Equal(t, holderOf(first), holderOf(set.Lock("c")))
+	})
+}
+
+func TestWithLockFindsTheHolder(t *testing.T) {
+	l := twin(t.Context(), t, "lock")
+	token, holder := l.Token(), holderOf(l)
+	added := func(ctx context.Context, name string) string {
+		return lockctx.Locks(fence.WithLock(ctx, name, 0, token))[0].Holder
+	}
+
+	assert.Equal(t, holder, added(l.Context(), "lock"), "of the same grant")
+	assert.Empty(t, added(l.Context(), "other"), "of another lock with that token")
+	assert.Equal(t, holder, added(lockctx.WithHolder(t.Context(), token, holder), "lock"), "from a request")
+
+	t.Setenv("REDLOCK_HOLDER", holder)
+	assert.Equal(t, holder, added(t.Context(), "lock"), "from redlock run")
+	t.Setenv("REDLOCK_HOLDER", lockctx.NewHolder(token+1, "value"))
+	assert.Empty(t, added(t.Context(), "lock"), "of another token")
+}
+
+func TestValueRefusesASecondHolderOfAToken(t *testing.T) {
+	first, second := twin(t.Context(), t, "lock"), twin(t.Context(), t, "lock")
+	token := first.Token()
+	var v fence.Value[int]
+	_, err := v.Read(first.Context(), token)
+	require.NoError(t, err)
+	require.NoError(t, v.Write(t.Context(), token, 1), "a bare token is accepted, and erases nothing")
+
+	err = v.Write(second.Context(), token, 2)
+
+	requireStale(t, err, fence.StaleError{Token: token, Seen: token})
+	assert.ErrorContains(t, err, "another holder")
+	assert.NoError(t, v.Write(first.Context(), token, 3))
+}
