@@ -285,7 +285,7 @@ func TestGuardPgxReturnsEachRefusalAndEachError(t *testing.T) {
 	// guard calls GuardPgx with ourToken on a database that returns the stored token, and checks that the
 	// rows are closed afterward.
 	guard := func(t *testing.T, stored redlock.Token, reply pgxReply) error {
-		reply.values = []any{"a", stored}
+		reply.values = []any{"a", stored, nil}
 		err := fence.GuardPgx(fence.WithLock(t.Context(), "a", firstSlot, ourToken), lockTokens, &reply)
 		assert.False(t, reply.open, "the guard must close its rows")
 		return err

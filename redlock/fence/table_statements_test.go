@@ -34,11 +34,15 @@ const (
 		"  `uses` bigint(20) NOT NULL,\n" +
 		"  PRIMARY KEY (`name`)\n" +
 		") ENGINE=InnoDB"
-	keepLarger = " ON DUPLICATE KEY UPDATE token = IF(token < VALUES(token), VALUES(token), token), uses = uses + 1"
+	keepLarger = " ON DUPLICATE KEY UPDATE" +
+		" holder = IF(token > VALUES(token) OR holder LIKE CONCAT(VALUES(token), '-%'), holder, VALUES(holder))," +
+		" token = IF(token < VALUES(token), VALUES(token), token), uses = uses + 1"
+	keepHolder = "holder = CASE WHEN t.token > excluded.token OR t.holder LIKE excluded.token || '-%'" +
+		" THEN t.holder ELSE excluded.holder END RETURNING name, token, holder"
 	findEngine = "SELECT table_name, engine FROM information_schema.tables WHERE table_name = ? AND table_schema = "
 )
 
-var rowA, rowB = values{"a", tokenA}, values{"b", tokenB}
+var rowA, rowB = values{"a", tokenA, nil}, values{"b", tokenB, nil}
 
 // guardAB returns a guard for the locks "a" and "b".
 func guardAB(table fence.Table) func(*sql.Tx) error {
@@ -76,10 +80,10 @@ func TestGuardAcceptsOnlyTheTokenThatItsRowHas(t *testing.T) {
 
 			// Drivers return a BIGINT as any of these three types.
 			for _, same := range []any{tokenB, uint64(tokenB), []byte("44")} {
-				require.NoError(t, runScript(t, guard, s.steps(values{"b", same})...))
+				require.NoError(t, runScript(t, guard, s.steps(values{"b", same, nil})...))
 			}
 			for _, larger := range []any{tokenB + 1, uint64(tokenB + 1), []byte("45")} {
-				err := runScript(t, guard, s.steps(values{"b", larger})...)
+				err := runScript(t, guard, s.steps(values{"b", larger, nil})...)
 				requireStale(t, err, fence.StaleError{Token: tokenB, Seen: tokenB + 1})
 			}
 		})
@@ -94,29 +98,29 @@ func TestGuardChecksEverySlotOfALock(t *testing.T) {
 		rows []values
 		want fence.StaleError
 	}{
-		{rows: []values{{"a", tokenA + 1}, {secondRow, tokenB}}, want: fence.StaleError{Token: tokenA, Seen: tokenA + 1}},
-		{rows: []values{{"a", tokenA}, {secondRow, tokenB + 1}}, want: fence.StaleError{Token: tokenB, Seen: tokenB + 1}},
+		{rows: []values{{"a", tokenA + 1, nil}, {secondRow, tokenB, nil}}, want: fence.StaleError{Token: tokenA, Seen: tokenA + 1}},
+		{rows: []values{{"a", tokenA, nil}, {secondRow, tokenB + 1, nil}}, want: fence.StaleError{Token: tokenB, Seen: tokenB + 1}},
 	}
 	for _, tt := range tests {
 		for _, names := range [][]string{nil, {"a"}} {
 			guard := func(tx *sql.Tx) error { return fence.PostgresTable("t").Guard(ctx, tx, names...) }
 			upsert := postgresStepsAB()[0]
-			upsert.args, upsert.rows = values{"a", tokenA, secondRow, tokenB}, tt.rows
+			upsert.args, upsert.rows = values{"a", tokenA, nil, secondRow, tokenB, nil}, tt.rows
 
 			requireStale(t, runScript(t, guard, upsert), tt.want)
 		}
 	}
 }
 
-// A statement takes 400 locks, so these need three statements.
+// A statement takes 333 locks, so these need three statements.
 func TestGuardRefusesAStaleTokenInAnyBatch(t *testing.T) {
 	ctx := t.Context()
-	for i := range 801 {
+	for i := range 667 {
 		ctx = fence.WithLock(ctx, fmt.Sprintf("%03d", i), firstSlot, ourToken)
 	}
-	for _, staleLock := range []string{"000", "399", "400", "800"} {
+	for _, staleLock := range []string{"000", "332", "333", "666"} {
 		upsert := func(_ string, args values) (rows []values, _ error) {
-			for row := range slices.Chunk(args, 2) { // a name and a token
+			for row := range slices.Chunk(args, 3) { // a name, a token and a holder
 				if row[0] == staleLock {
 					row[1] = int64(laterToken)
 				}
@@ -136,13 +140,13 @@ func TestGuardBlamesTheTableForAnUnexpectedRow(t *testing.T) {
 	unexpected := map[string][]values{
 		"no row":             {},
 		"two rows":           {rowB, rowB},
-		"name in other case": {{"B", tokenB}},
-		"smaller token":      {{"b", tokenB - 1}},
-		"NULL token":         {{"b", nil}},
-		"float token":        {{"b", 44.0}},
-		"text token":         {{"b", "44"}},
-		"decimal token":      {{"b", []byte("44.0")}},
-		"overflowing token":  {{"b", []byte("99999999999999999999")}},
+		"name in other case": {{"B", tokenB, nil}},
+		"smaller token":      {{"b", tokenB - 1, nil}},
+		"NULL token":         {{"b", nil, nil}},
+		"float token":        {{"b", 44.0, nil}},
+		"text token":         {{"b", "44", nil}},
+		"decimal token":      {{"b", []byte("44.0"), nil}},
+		"overflowing token":  {{"b", []byte("99999999999999999999"), nil}},
 	}
 	for database, s := range tableScripts {
 		for name, rowsOfB := range unexpected {
@@ -231,8 +235,8 @@ func TestGuardLooksUpAnEngineThatTheDefinitionOmits(t *testing.T) {
 }
 
 func TestCreateStatementGivesEachNameOneRowWithAnExactToken(t *testing.T) {
-	const withText = "CREATE TABLE IF NOT EXISTS t (name TEXT PRIMARY KEY, token BIGINT NOT NULL)"
-	const withBinary = "t (name VARBINARY(255) PRIMARY KEY, token BIGINT NOT NULL, uses BIGINT NOT NULL) ENGINE=InnoDB"
+	const withText = "CREATE TABLE IF NOT EXISTS t (name TEXT PRIMARY KEY, token BIGINT NOT NULL, holder VARCHAR(40))"
+	const withBinary = "t (name VARBINARY(255) PRIMARY KEY, token BIGINT NOT NULL, uses BIGINT NOT NULL, holder VARCHAR(40)) ENGINE=InnoDB"
 
 	assert.Contains(t, fence.PostgresTable("t").CreateStatement(), withText)
 	assert.Contains(t, fence.SQLiteTable("t").CreateStatement(), withText)
@@ -272,7 +276,7 @@ func statementsFor(t *testing.T, table fence.Table, namePrefix string, locks int
 // GORM with PrepareStmt caches every distinct statement, so lock names and tokens must not appear in
 // the text.
 func TestGuardUsesABoundedSetOfStatements(t *testing.T) {
-	const batch = 400 // the most locks in one statement
+	const batch = 333 // the most locks in one statement
 	for _, database := range []string{"PostgreSQL", "SQLite", "MySQL"} {
 		t.Run(database, func(t *testing.T) {
 			table := tableScripts[database].table
@@ -333,7 +337,7 @@ func requireDatabaseError(t *testing.T, err, failure error) {
 func TestGuardReportsTheRefusedLockAndWhetherItWasReleased(t *testing.T) {
 	replyWithLaterToken := func(_ string, args values) ([]values, error) {
 		name, token := args[0], args[1].(int64)
-		return []values{{name, token + 1}}, nil
+		return []values{{name, token + 1, nil}}, nil
 	}
 	// refusal returns the first clause of the guard's error.
 	refusal := func(ctx context.Context) string {
@@ -357,14 +361,14 @@ func TestGuardReportsTheRefusedLockAndWhetherItWasReleased(t *testing.T) {
 // The rest of this file has the statements that guardAB must send to each database.
 
 func postgresStepsAB(rowsOfB ...values) []step {
-	const upsert = "INSERT INTO t AS t (name, token) VALUES ($1, $2), ($3, $4)" +
-		" ON CONFLICT (name) DO UPDATE SET token = GREATEST(t.token, excluded.token) RETURNING name, token"
+	const upsert = "INSERT INTO t AS t (name, token, holder) VALUES ($1, $2, $3), ($4, $5, $6)" +
+		" ON CONFLICT (name) DO UPDATE SET token = GREATEST(t.token, excluded.token), " + keepHolder
 	return []step{{statement: upsert, args: slices.Concat(rowA, rowB), rows: append(rowsOfB, rowA)}}
 }
 
 func sqliteStepsAB(rowsOfB ...values) []step {
-	const upsert = "INSERT INTO t (name, token) VALUES (?, ?), (?, ?)" +
-		" ON CONFLICT (name) DO UPDATE SET token = MAX(token, excluded.token) RETURNING name, token"
+	const upsert = "INSERT INTO t AS t (name, token, holder) VALUES (?, ?, ?), (?, ?, ?)" +
+		" ON CONFLICT (name) DO UPDATE SET token = MAX(t.token, excluded.token), " + keepHolder
 	return []step{{statement: upsert, args: slices.Concat(rowA, rowB), rows: append(rowsOfB, rowA)}}
 }
 
@@ -384,8 +388,8 @@ func mysqlStepsAB(rowsOfB ...values) []step {
 // guard must write and read each row separately.
 func rowByRow(nonstandard string) tableScript {
 	const (
-		insert   = "INSERT INTO t (name, token, uses) VALUES (?, ?, 1)" + keepLarger
-		readBack = "SELECT name, token FROM t WHERE name = ? FOR UPDATE"
+		insert   = "INSERT INTO t (name, token, holder, uses) VALUES (?, ?, ?, 1)" + keepLarger
+		readBack = "SELECT name, token, holder FROM t WHERE name = ? FOR UPDATE"
 	)
 	return tableScript{table: fence.MySQLTable("t"), steps: func(rowsOfB ...values) []step {
 		return []step{
@@ -412,9 +416,9 @@ func definitionReplacing(part, with string) string { return strings.ReplaceAll(d
 // insertAB returns MySQL's upsert of both locks, whose names are in hex. Only MariaDB returns rows.
 func insertAB(table string, returned ...values) step {
 	return step{
-		statement: "INSERT INTO " + table + " (name, token, uses) VALUES (UNHEX(?), ?, 1), (UNHEX(?), ?, 1)" + keepLarger +
-			" /*M!100500 RETURNING name, token */",
-		args: values{hexA, tokenA, hexB, tokenB},
+		statement: "INSERT INTO " + table + " (name, token, holder, uses) VALUES (UNHEX(?), ?, ?, 1), (UNHEX(?), ?, ?, 1)" +
+			keepLarger + " /*M!100500 RETURNING name, token, holder */",
+		args: values{hexA, tokenA, nil, hexB, tokenB, nil},
 		rows: returned,
 	}
 }
@@ -422,7 +426,7 @@ func insertAB(table string, returned ...values) step {
 // selectAB returns MySQL's read of both locks, which finds these rows for the lock "b".
 func selectAB(rowsOfB ...values) step {
 	return step{
-		statement: "SELECT name, token FROM t FORCE INDEX (PRIMARY) WHERE name IN (UNHEX(?), UNHEX(?)) FOR UPDATE",
+		statement: "SELECT name, token, holder FROM t FORCE INDEX (PRIMARY) WHERE name IN (UNHEX(?), UNHEX(?)) FOR UPDATE",
 		args:      values{hexA, hexB},
 		rows:      append(rowsOfB, rowA),
 	}

@@ -265,7 +265,7 @@ type fakePgxTx struct {
 func (tx *fakePgxTx) Commit(context.Context) error { return nil }
 
 func (tx *fakePgxTx) Query(_ context.Context, _ string, args ...any) (*echoedRows, error) {
-	for row := range slices.Chunk(args, 2) { // a name and a token
+	for row := range slices.Chunk(args, 3) { // a name, a token and a holder
 		name := row[0].(string)
 		tx.rows = append(tx.rows, name)
 		tx.tokens[name] = row[1].(redlock.Token)
@@ -273,7 +273,7 @@ func (tx *fakePgxTx) Query(_ context.Context, _ string, args ...any) (*echoedRow
 	return &echoedRows{args}, nil
 }
 
-// echoedRows has the names and tokens that have not been scanned yet.
+// echoedRows has the rows that have not been scanned yet.
 type echoedRows struct{ values []any }
 
 func (r *echoedRows) Next() bool { return len(r.values) > 0 }
@@ -283,8 +283,9 @@ func (r *echoedRows) Close()     {}
 func (r *echoedRows) Scan(dest ...any) error {
 	*dest[0].(*string) = r.values[0].(string)
 	*dest[1].(*any) = r.values[1]
-	r.values = r.values[2:]
-	return nil
+	holder := r.values[2]
+	r.values = r.values[3:]
+	return dest[2].(sql.Scanner).Scan(holder)
 }
 
 // mustGuard guards the named locks, or all locks in ctx if there are no names, in a new transaction.

@@ -1,6 +1,7 @@
 package sql_test
 
 import (
+	"context"
 	"database/sql"
 	"fmt"
 	"math/rand/v2"
@@ -13,6 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorumlock/quorumlock/internal/lockctx"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
@@ -64,6 +66,9 @@ func testOpensStoredTables(d tokenTable) {
 	for _, dump := range dumps {
 		d.subtest(strings.TrimPrefix(dump, fixtures), func(d tokenTable) {
 			d.restore("lock_tokens", dump)
+			if !strings.Contains(dump, "holder") {
+				d.addHolderColumn(holders[0].Context())
+			}
 			d.exec(d.tokens.CreateStatement()) // as at each start of a program
 
 			// The stored tokens make every holder stale.
@@ -90,6 +95,18 @@ func testOpensStoredTables(d tokenTable) {
 	}
 }
 
+// addHolderColumn checks that the guard fails on a table without that column, and migrates the table with the
+// statement in the guard's error.
+func (d tokenTable) addHolderColumn(locked context.Context) {
+	d.Helper()
+	err := d.guardAndCommit(locked)
+	require.Error(d, err)
+	require.NotErrorIs(d, err, fence.ErrStale)
+	_, statement, _ := strings.Cut(err.Error(), "which this statement adds: ")
+	require.Equal(d, "ALTER TABLE lock_tokens ADD COLUMN holder VARCHAR(40)", statement, "in %v", err)
+	d.exec(statement)
+}
+
 // restore replaces a table with that of a file, which has one statement on each line.
 func (d database) restore(table, dump string) {
 	d.Helper()
@@ -99,6 +116,19 @@ func (d database) restore(table, dump string) {
 	for statement := range strings.Lines(string(statements)) {
 		d.exec(statement)
 	}
+}
+
+// storedHolder is the holder of storedToken in the fixtures that have one.
+const storedHolder = "8000000000000000-0123456789abcdef"
+
+func testOpensStoredHolders(d tokenTable) {
+	d.restore("lock_tokens", fixtures+"unreleased-token-table-holder/"+strings.Replace(d.driver, "pgx", "postgres", 1)+".sql")
+	as := func(holder string) context.Context {
+		return withLocks(lockctx.WithHolder(d.ctx, storedToken, holder), storedToken, "item:mug")
+	}
+
+	d.requireStale(d.guardAndCommit(as("8000000000000000-fedcba9876543210")), storedToken, storedToken)
+	require.NoError(d, d.guardAndCommit(as(storedHolder)))
 }
 
 // During a rollout, the guards of two releases lock overlapping sets of rows. If they locked them in different
@@ -183,7 +213,7 @@ func testOtherSafeSchemas(d tokenTable) {
 	for _, columns := range tables {
 		d.subtest(columns, func(d tokenTable) {
 			d.exec(`DROP TABLE lock_tokens`)
-			d.exec(`CREATE TABLE lock_tokens (` + columns + `)`)
+			d.exec(`CREATE TABLE lock_tokens (holder VARCHAR(40), ` + columns + `)`)
 			tx := d.begin(readWrite)
 			require.NoError(d, d.guardPlainly(tx, successorToken, "größe"))
 			require.NoError(d, tx.Commit())

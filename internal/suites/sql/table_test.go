@@ -121,22 +121,26 @@ func testNoticesMyISAM(d tokenTable) {
 // testTable runs all tests of a token table in each setup.
 func testTable(t *testing.T, tokens fence.Table, setups ...setup) {
 	tests := map[string]func(tokenTable){
-		"refuses a holder after a later one":           testRefusesAfterLaterHolder,
-		"commits only work that has succeeded":         testTransactCommitsOnlyOnSuccess,
-		"refuses a set with one stale lock":            testRefusesSetWithStaleLock,
-		"keeps similar names apart":                    testKeepsNamesApart,
-		"orders readers and writers":                   testOrdersReadersAndWriters,
-		"shows a successor all that it has waited for": testShowsSuccessorAllWrites,
-		"loses no update with equal tokens":            testLosesNoUpdateWithEqualTokens,
-		"says what to run for a wrong table":           testExplainsWrongTable,
-		"opens stored tables":                          testOpensStoredTables,
-		"uses other tables that are safe":              testOtherSafeSchemas,
-		"shares its rows with plain statements":        testSharesRowsWithPlainStatements,
-		"takes thousands of locks":                     testTakesThousandsOfLocks,
-		"refuses two names with one row":               testRefusesCollidingNames,
-		"locks only its own rows":                      testLocksOnlyOwnRows,
-		"is created by three processes at once":        testConcurrentCreation,
-		"is cleaned up without blocking a holder":      testCleanupBlocksNoHolder,
+		"refuses a holder after a later one":                    testRefusesAfterLaterHolder,
+		"commits only work that has succeeded":                  testTransactCommitsOnlyOnSuccess,
+		"refuses a set with one stale lock":                     testRefusesSetWithStaleLock,
+		"keeps similar names apart":                             testKeepsNamesApart,
+		"orders readers and writers":                            testOrdersReadersAndWriters,
+		"shows a successor all that it has waited for":          testShowsSuccessorAllWrites,
+		"loses no update with equal tokens":                     testLosesNoUpdateWithEqualTokens,
+		"refuses a second holder of a token":                    testRefusesSecondHolder,
+		"makes a second holder of a token wait, and refuses it": testRefusesSecondHolderAfterWaiting,
+		"blames a holder column that is too narrow":             testExplainsNarrowHolderColumn,
+		"says what to run for a wrong table":                    testExplainsWrongTable,
+		"opens stored tables":                                   testOpensStoredTables,
+		"opens stored holders":                                  testOpensStoredHolders,
+		"uses other tables that are safe":                       testOtherSafeSchemas,
+		"shares its rows with plain statements":                 testSharesRowsWithPlainStatements,
+		"takes thousands of locks":                              testTakesThousandsOfLocks,
+		"refuses two names with one row":                        testRefusesCollidingNames,
+		"locks only its own rows":                               testLocksOnlyOwnRows,
+		"is created by three processes at once":                 testConcurrentCreation,
+		"is cleaned up without blocking a holder":               testCleanupBlocksNoHolder,
 	}
 	for _, s := range setups {
 		for name, test := range tests {
@@ -279,7 +283,7 @@ func testExplainsWrongTable(d tokenTable) {
 			columns := tables[mistake]
 			d.exec(`DROP TABLE IF EXISTS lock_tokens`)
 			if columns != "" {
-				d.exec(`CREATE TABLE lock_tokens ` + columns)
+				d.exec(`CREATE TABLE lock_tokens ` + strings.Replace(columns, "(", "(holder VARCHAR(40), ", 1))
 			}
 
 			// Some mistakes show only once the table has rows.
@@ -292,7 +296,8 @@ func testExplainsWrongTable(d tokenTable) {
 	}
 }
 
-// wrongTables returns definitions of a token table that the guard cannot use, by their mistake.
+// wrongTables returns definitions of a token table that the guard cannot use, by their mistake. They omit the
+// holder column.
 func wrongTables(driver string) map[string]string {
 	if driver == "mysql" {
 		return map[string]string{
@@ -333,7 +338,7 @@ func wrongTables(driver string) map[string]string {
 	return wrong
 }
 
-// With a name and a token each, 17,000 locks need more than the 32,766 arguments that SQLite allows in one
+// With three arguments each, 17,000 locks need more than the 32,766 arguments that SQLite allows in one
 // statement by default.
 func testTakesThousandsOfLocks(d tokenTable) {
 	names := numberedNames(17000)
@@ -359,7 +364,7 @@ func testRefusesCollidingNames(d tokenTable) {
 		columns = `name VARCHAR(4) PRIMARY KEY, token BIGINT` // drops the spaces beyond its length
 	}
 	d.exec(`DROP TABLE lock_tokens`)
-	d.exec(`CREATE TABLE lock_tokens (` + columns + `)`)
+	d.exec(`CREATE TABLE lock_tokens (` + columns + `, holder VARCHAR(40))`)
 	require.NoError(d, d.guardAndCommit(withLocks(d.ctx, holderToken, "lock", "z")))
 
 	err := d.guardAndCommit(withLocks(d.ctx, successorToken, "lock", "LOCK", "lock "))
