@@ -71,8 +71,8 @@ func TestHolderFromPrefersTheOutermostLock(t *testing.T) {
 func TestWithLockFindsTheHolder(t *testing.T) {
 	l := twin(t.Context(), t, "lock")
 	token, holder := l.Token(), holderOf(l)
-	added := func(ctx context.Context, name string) string {
-		return lockctx.Locks(fence.WithLock(ctx, name, 0, token))[0].Holder
+	added := func(ctx context.Context, name string) any {
+		return mustGuard(t, fence.WithLock(ctx, name, 0, token), name).holders[0]
 	}
 
 	assert.Equal(t, holder, added(l.Context(), "lock"), "of the same grant")

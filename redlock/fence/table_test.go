@@ -258,8 +258,9 @@ func TestWithLockDoesNotLetItsCallerReenter(t *testing.T) {
 
 // A fakePgxTx accepts each token, and records the rows in the order in which they were asked for.
 type fakePgxTx struct {
-	rows   []string
-	tokens map[string]redlock.Token
+	rows    []string
+	tokens  map[string]redlock.Token
+	holders []any // in the order of rows
 }
 
 func (tx *fakePgxTx) Commit(context.Context) error { return nil }
@@ -267,7 +268,7 @@ func (tx *fakePgxTx) Commit(context.Context) error { return nil }
 func (tx *fakePgxTx) Query(_ context.Context, _ string, args ...any) (*echoedRows, error) {
 	for row := range slices.Chunk(args, 3) { // a name, a token and a holder
 		name := row[0].(string)
-		tx.rows = append(tx.rows, name)
+		tx.rows, tx.holders = append(tx.rows, name), append(tx.holders, row[2])
 		tx.tokens[name] = row[1].(redlock.Token)
 	}
 	return &echoedRows{args}, nil
