@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/quorumlock/quorumlock/internal/lockctx"
 )
 
 // A statement is a driver.Stmt whose executions are steps.
@@ -125,7 +127,7 @@ func (s *statement) request(ctx context.Context, st *step, args []driver.NamedVa
 	if st.inTransaction = s.conn.inTransaction.Load(); st.inTransaction {
 		st.delay = delayReply
 	}
-	return s.conn.request(ctx, st, func(ctx context.Context) (string, error) {
+	run := func(ctx context.Context) (string, error) {
 		result, err := send(ctx, s.prepared, args)
 		if !errors.Is(err, driver.ErrSkip) {
 			return result, err
@@ -141,5 +143,14 @@ func (s *statement) request(ctx context.Context, st *step, args []driver.NamedVa
 			prepared.Close()
 		}
 		return result, err
-	})
+	}
+	// Transact's savepoint is not a step, because a fault there has the same effect as at the next
+	// statement or the commit.
+	if strings.Contains(s.query, lockctx.Savepoint) {
+		return s.conn.useIfOwned(func() error {
+			_, err := run(s.conn.process.detach(ctx))
+			return err
+		})
+	}
+	return s.conn.request(ctx, st, run)
 }

@@ -36,7 +36,7 @@ type repriceFunc func(context.Context, *redlock.Client, *sql.DB, string, quoteFu
 type transactFunc func(ctx context.Context, db *sql.DB, work func(*sql.Tx) error) error
 
 func inGuardedTransaction(ctx context.Context, db *sql.DB, work func(*sql.Tx) error) error {
-	return tokens.Transact(ctx, db, work)
+	return tokens.Transact(ctx, db, func(_ context.Context, tx *sql.Tx) error { return work(tx) })
 }
 
 // repriceIn returns a variant of reprice that runs its two transactions through read and write.
@@ -137,7 +137,7 @@ type pricer struct {
 // write stores a price in a guarded transaction.
 func (p pricer) write(ctx context.Context, price int) error {
 	ctx = withLocks(ctx, p.token, "lock:item:mug")
-	return p.table.Transact(ctx, p.db, func(tx *sql.Tx) error { return setPrice(ctx, tx, price) })
+	return p.table.Transact(ctx, p.db, func(ctx context.Context, tx *sql.Tx) error { return setPrice(ctx, tx, price) })
 }
 
 // The roles api and worker have their own schemas. A stale holder in api writes after its successor

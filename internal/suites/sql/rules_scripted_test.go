@@ -112,7 +112,7 @@ func (b testbed) addWithTwoSpellings(normalize bool) error {
 			id = strconv.Itoa(number)
 		}
 		return s.locks.Do(ctx, "lock:item:"+id, func(ctx context.Context, _ *redlock.Lock) error {
-			return s.tokens.Transact(ctx, s.db, func(tx *sql.Tx) error {
+			return s.tokens.Transact(ctx, s.db, func(ctx context.Context, tx *sql.Tx) error {
 				var n int
 				require.NoError(b, tx.QueryRowContext(ctx, s.sql(`SELECT n FROM stock WHERE id = $1`), id).Scan(&n))
 				afterRead()
@@ -125,15 +125,6 @@ func (b testbed) addWithTwoSpellings(normalize bool) error {
 	err := add("1", func() { rivalErr = add("01", func() {}) })
 
 	return b.checkNoUpdateLost(err, rivalErr)
-}
-
-// nestWithItem calls withItem inside withItem. The inner context still carries the cup's lock, so the
-// inner guard times out waiting for the cup's token row, which the outer transaction has locked.
-func (b testbed) nestWithItem() error {
-	ctx, s, _ := b.start(b.lockTimeout)
-	return withItem(ctx, s.locks, s.db, "cup", func(ctx context.Context, _ *sql.Tx) error {
-		return s.addInWithItem(ctx)
-	})
 }
 
 // readFromReplica uses an old snapshot as a replica that lags. The second call does not see the first
@@ -192,7 +183,7 @@ func (b testbed) pauseInTransaction(holderParameter, nextParameter string) error
 
 	var nextErr error
 	frozen := context.WithoutCancel(l.Context()) // a paused process does not react to its context
-	pausedErr := b.tokens.Transact(frozen, b.openWith(holderParameter), func(*sql.Tx) error {
+	pausedErr := b.tokens.Transact(frozen, b.openWith(holderParameter), func(context.Context, *sql.Tx) error {
 		locks.Expire("lock:item:mug")
 		nextErr = next.addInWithItem(ctx)
 		return nil
@@ -213,7 +204,7 @@ func (b testbed) expireAfter(step func(*sql.Tx) error) error {
 
 	var nextErr error
 	frozen := context.WithoutCancel(l.Context()) // a paused process does not react to its context
-	pausedErr := b.tokens.Transact(frozen, b.open(), func(tx *sql.Tx) error {
+	pausedErr := b.tokens.Transact(frozen, b.open(), func(_ context.Context, tx *sql.Tx) error {
 		n, err := s.read(ctx, tx)
 		require.NoError(b, err)
 		stepErr := step(tx)

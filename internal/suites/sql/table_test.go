@@ -123,6 +123,7 @@ func testTable(t *testing.T, tokens fence.Table, setups ...setup) {
 	tests := map[string]func(tokenTable){
 		"refuses a holder after a later one":                    testRefusesAfterLaterHolder,
 		"commits only work that has succeeded":                  testTransactCommitsOnlyOnSuccess,
+		"keeps the token after a failed statement":              testTransactKeepsTheTokenAfterAFailedStatement,
 		"refuses a set with one stale lock":                     testRefusesSetWithStaleLock,
 		"keeps similar names apart":                             testKeepsNamesApart,
 		"orders readers and writers":                            testOrdersReadersAndWriters,

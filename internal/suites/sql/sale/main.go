@@ -65,8 +65,6 @@ func withItem(ctx context.Context, locks *redlock.Client, db *sql.DB, item strin
 		wait = max(time.Until(deadline)/2, 0) // the other half is for the work
 	}
 	return locks.Do(ctx, "lock:item:"+item, func(ctx context.Context, _ *redlock.Lock) error {
-		return tokens.Transact(ctx, db, func(tx *sql.Tx) error {
-			return work(ctx, tx) // does not run if a later holder has committed
-		})
+		return tokens.Transact(ctx, db, work) // work does not run if a later holder has committed
 	}, redlock.WithMaxWait(wait))
 }
