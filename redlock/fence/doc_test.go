@@ -40,14 +40,14 @@ func (w *watchedResource) deposit(n int) func(context.Context, *redlocktest.Proc
 		return p.Client.Do(ctx, "account", func(ctx context.Context, l *redlock.Lock) error {
 			var total int
 			read := w.step(l.Token(), func(r resource) (err error) {
-				total, err = r.read(l.Token())
+				total, err = r.read(context.Background(), l.Token())
 				return err
 			})
 			if err := p.Step(ctx, "read", read); err != nil {
 				return err
 			}
 
-			write := w.step(l.Token(), func(r resource) error { return r.write(l.Token(), total+n) })
+			write := w.step(l.Token(), func(r resource) error { return r.write(context.Background(), l.Token(), total+n) })
 			return p.Step(ctx, "write", write)
 		})
 	}
@@ -75,5 +75,5 @@ func (w *watchedResource) step(token redlock.Token, operation func(resource) err
 func (w *watchedResource) peek() (any, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.resource.read(w.seen)
+	return w.resource.read(context.Background(), w.seen)
 }

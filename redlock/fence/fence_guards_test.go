@@ -25,8 +25,8 @@ import (
 
 // A resource is a guarded number.
 type resource interface {
-	read(redlock.Token) (int, error)
-	write(redlock.Token, int) error
+	read(context.Context, redlock.Token) (int, error)
+	write(context.Context, redlock.Token, int) error
 }
 
 // eachGuard runs a test with every guard. Each call to newResource creates a resource with the
@@ -44,7 +44,7 @@ type operation struct {
 	op        string // read or write
 	token     redlock.Token
 	value     int           // the value to write, or the value that an accepted read returns
-	refusedBy redlock.Token // the larger token that the guard has seen, or 0 if it must accept this one
+	refusedBy redlock.Token // the largest token that the guard has seen, or 0 if it must accept this one
 }
 
 const (
@@ -116,12 +116,13 @@ func TestGuardsAcceptAndRefuseTokens(t *testing.T) {
 		}},
 	}
 	eachGuard(t, func(t *testing.T, newResource func(testing.TB) resource) {
+		ctx := testenv.Bounded(t)
 		for _, tt := range tests {
 			t.Run(tt.name, func(t *testing.T) {
 				r := newResource(t)
 
 				for _, step := range tt.steps {
-					performAndCheck(t, r, step)
+					performAndCheck(ctx, t, r, step)
 				}
 			})
 		}
@@ -130,16 +131,17 @@ func TestGuardsAcceptAndRefuseTokens(t *testing.T) {
 
 func TestGuardsRefuseInvalidTokens(t *testing.T) {
 	eachGuard(t, func(t *testing.T, newResource func(testing.TB) resource) {
+		ctx := testenv.Bounded(t)
 		r := newResource(t)
-		performAndCheck(t, r, operation{op: write, token: 2, value: 7})
+		performAndCheck(ctx, t, r, operation{op: write, token: 2, value: 7})
 
 		for _, token := range []redlock.Token{0, -1, maxToken + 1, maxToken + 2, math.MaxInt64} {
-			_, err := r.read(token)
+			_, err := r.read(ctx, token)
 			require.ErrorIs(t, err, redlock.ErrInvalid, "read with token %d", token)
-			require.ErrorIs(t, r.write(token, 8), redlock.ErrInvalid, "write with token %d", token)
+			require.ErrorIs(t, r.write(ctx, token, 8), redlock.ErrInvalid, "write with token %d", token)
 		}
 
-		performAndCheck(t, r, operation{op: read, token: 2, value: 7}) // the guard has recorded none of them
+		performAndCheck(ctx, t, r, operation{op: read, token: 2, value: 7}) // the guard has recorded none of them
 	})
 }
 
@@ -163,6 +165,7 @@ func (m *model) next(op string, token redlock.Token, value int) operation {
 
 func TestGuardsBehaveLikeTheModel(t *testing.T) {
 	eachGuard(t, func(t *testing.T, newResource func(testing.TB) resource) {
+		ctx := testenv.Bounded(t)
 		rapid.Check(t, func(rt *rapid.T) {
 			r, m := newResource(t), model{}
 			// The two narrow ranges make equal and adjacent tokens likely.
@@ -177,22 +180,22 @@ func TestGuardsBehaveLikeTheModel(t *testing.T) {
 				token := redlock.Token(tokens.Draw(rt, "token"))
 				uniqueValue := i + 1
 
-				performAndCheck(rt, r, m.next(op, token, uniqueValue))
+				performAndCheck(ctx, rt, r, m.next(op, token, uniqueValue))
 			}
 		})
 	})
 }
 
 // performAndCheck carries out one operation and checks its result.
-func performAndCheck(t rapid.TB, r resource, step operation) {
+func performAndCheck(ctx context.Context, t rapid.TB, r resource, step operation) {
 	t.Helper()
 
 	var found int
 	var err error
 	if step.op == read {
-		found, err = r.read(step.token)
+		found, err = r.read(ctx, step.token)
 	} else {
-		err = r.write(step.token, step.value)
+		err = r.write(ctx, step.token, step.value)
 	}
 
 	if step.refusedBy != 0 {
@@ -213,11 +216,11 @@ func newMemory(testing.TB) resource { return inMemory{new(fence.Value[int])} }
 // inMemory is a resource that fence.Value guards.
 type inMemory struct{ value *fence.Value[int] }
 
-func (m inMemory) read(token redlock.Token) (int, error) {
-	return m.value.Read(context.Background(), token)
+func (m inMemory) read(ctx context.Context, token redlock.Token) (int, error) {
+	return m.value.Read(ctx, token)
 }
-func (m inMemory) write(token redlock.Token, value int) error {
-	return m.value.Write(context.Background(), token, value)
+func (m inMemory) write(ctx context.Context, token redlock.Token, value int) error {
+	return m.value.Write(ctx, token, value)
 }
 
 // inFile is a resource that fence.File guards.
@@ -230,16 +233,16 @@ func newFile(t testing.TB) resource {
 	return inFile{t, fence.NewFileWithoutSync(filepath.Join(t.TempDir(), "number"))}
 }
 
-func (f inFile) read(token redlock.Token) (int, error) {
-	text, err := f.file.Read(context.Background(), token)
+func (f inFile) read(ctx context.Context, token redlock.Token) (int, error) {
+	text, err := f.file.Read(ctx, token)
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0, nil
 	}
 	return parseNumber(f.t, string(text)), err
 }
 
-func (f inFile) write(token redlock.Token, value int) error {
-	return f.file.Write(context.Background(), token, fmt.Append(nil, value))
+func (f inFile) write(ctx context.Context, token redlock.Token, value int) error {
+	return f.file.Write(ctx, token, fmt.Append(nil, value))
 }
 
 // inRedis is a resource that fence.Redis guards.
@@ -257,19 +260,18 @@ func openRedis(t testing.TB) func(testing.TB) resource {
 	}
 }
 
-func (r inRedis) read(token redlock.Token) (int, error) {
-	text, ok, err := r.value.Get(testenv.Bounded(r.t), token)
+func (r inRedis) read(ctx context.Context, token redlock.Token) (int, error) {
+	text, ok, err := r.value.Get(ctx, token)
 	assert.Equal(r.t, text != "", ok, "whether Get found a value; it returned %q", text)
 	return parseNumber(r.t, text), err
 }
 
-func (r inRedis) write(token redlock.Token, value int) error {
-	return r.value.Set(testenv.Bounded(r.t), token, fmt.Sprint(value))
+func (r inRedis) write(ctx context.Context, token redlock.Token, value int) error {
+	return r.value.Set(ctx, token, fmt.Sprint(value))
 }
 
 // inSQL is a resource that fence.SQL guards.
 type inSQL struct {
-	t     testing.TB
 	db    fence.Queryer
 	table fence.SQL
 	id    int64
@@ -288,20 +290,20 @@ func openSQL(t testing.TB) func(testing.TB) resource {
 	require.NoError(t, err)
 
 	return func(inner testing.TB) resource {
-		s := inSQL{t: inner, db: db, table: numbers}
+		s := inSQL{db: db, table: numbers}
 		row := db.QueryRowContext(testenv.Bounded(inner), `INSERT INTO numbers (value) VALUES (0) RETURNING id`)
 		require.NoError(inner, row.Scan(&s.id))
 		return s
 	}
 }
 
-func (s inSQL) read(token redlock.Token) (value int, err error) {
-	err = s.table.Get(testenv.Bounded(s.t), s.db, s.id, token, &value)
+func (s inSQL) read(ctx context.Context, token redlock.Token) (value int, err error) {
+	err = s.table.Get(ctx, s.db, s.id, token, &value)
 	return value, err
 }
 
-func (s inSQL) write(token redlock.Token, value int) error {
-	return s.table.Set(testenv.Bounded(s.t), s.db, s.id, token, value)
+func (s inSQL) write(ctx context.Context, token redlock.Token, value int) error {
+	return s.table.Set(ctx, s.db, s.id, token, value)
 }
 
 // overHTTP is a resource that fence.Handler guards.
@@ -344,22 +346,21 @@ func openHTTP(t testing.TB) func(testing.TB) resource {
 	}
 }
 
-func (h overHTTP) read(token redlock.Token) (int, error) {
-	text, err := h.do(http.MethodGet, token, "")
+func (h overHTTP) read(ctx context.Context, token redlock.Token) (int, error) {
+	text, err := h.do(ctx, http.MethodGet, token, "")
 	if err != nil {
 		return 0, err
 	}
 	return parseNumber(h.t, text), nil
 }
 
-func (h overHTTP) write(token redlock.Token, value int) error {
-	_, err := h.do(http.MethodPut, token, fmt.Sprint(value))
+func (h overHTTP) write(ctx context.Context, token redlock.Token, value int) error {
+	_, err := h.do(ctx, http.MethodPut, token, fmt.Sprint(value))
 	return err
 }
 
-func (h overHTTP) do(method string, token redlock.Token, body string) (string, error) {
-	ctx := fence.WithToken(testenv.Bounded(h.t), token)
-	req, err := http.NewRequestWithContext(ctx, method, h.url, strings.NewReader(body))
+func (h overHTTP) do(ctx context.Context, method string, token redlock.Token, body string) (string, error) {
+	req, err := http.NewRequestWithContext(fence.WithToken(ctx, token), method, h.url, strings.NewReader(body))
 	if err != nil {
 		return "", err
 	}

@@ -55,7 +55,7 @@ func interleave(t *rapid.T, on resource) *run {
 	}
 
 	var err error
-	r.final, err = on.read(redlock.Token(slices.Max(tokens)))
+	r.final, err = on.read(t.Context(), redlock.Token(slices.Max(tokens)))
 	require.NoError(t, err)
 	return r
 }
@@ -64,14 +64,14 @@ func interleave(t *rapid.T, on resource) *run {
 func (r *run) step(t *rapid.T, on resource, h *holder) {
 	var err error
 	if h.hasRead {
-		err = on.write(h.token, h.valueRead+1)
+		err = on.write(t.Context(), h.token, h.valueRead+1)
 		r.log = append(r.log, fmt.Sprintf("%d writes %d: %v", h.token, h.valueRead+1, err))
 		if err == nil {
 			r.acknowledged++
 		}
 		h.hasRead = false
 	} else {
-		h.valueRead, err = on.read(h.token)
+		h.valueRead, err = on.read(t.Context(), h.token)
 		r.log = append(r.log, fmt.Sprintf("%d reads %d: %v", h.token, h.valueRead, err))
 		h.hasRead = err == nil
 	}
@@ -106,10 +106,10 @@ type unguardedReads struct {
 	value int
 }
 
-func (w *unguardedReads) read(redlock.Token) (int, error) { return w.value, nil }
+func (w *unguardedReads) read(context.Context, redlock.Token) (int, error) { return w.value, nil }
 
-func (w *unguardedReads) write(token redlock.Token, value int) error {
-	return w.guard.Do(context.Background(), token, func() error {
+func (w *unguardedReads) write(ctx context.Context, token redlock.Token, value int) error {
+	return w.guard.Do(ctx, token, func() error {
 		w.value = value
 		return nil
 	})
@@ -150,7 +150,7 @@ func TestConcurrentHoldersLoseNoUpdate(t *testing.T) {
 			want += n
 		}
 		assert.Equal(t, rounds, acknowledged[holders-1], "the holder with the largest token must never be refused")
-		got, err := r.read(largestToken)
+		got, err := r.read(t.Context(), largestToken)
 		require.NoError(t, err)
 		assert.Equal(t, want, got, "the value must count every accepted update")
 	})
@@ -160,9 +160,9 @@ func TestConcurrentHoldersLoseNoUpdate(t *testing.T) {
 // other than ErrStale fails the test.
 func incrementUntilStale(t *testing.T, r resource, token redlock.Token, limit int) (accepted int) {
 	for range limit {
-		value, err := r.read(token)
+		value, err := r.read(t.Context(), token)
 		if err == nil {
-			err = r.write(token, value+1)
+			err = r.write(t.Context(), token, value+1)
 		}
 		if err != nil {
 			assert.ErrorIs(t, err, fence.ErrStale)

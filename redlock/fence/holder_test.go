@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/lockctx"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
@@ -85,17 +86,100 @@ func TestWithLockFindsTheHolder(t *testing.T) {
 	assert.Empty(t, added(t.Context(), "lock"), "of another token")
 }
 
-func TestValueRefusesASecondHolderOfAToken(t *testing.T) {
-	first, second := twin(t.Context(), t, "lock"), twin(t.Context(), t, "lock")
-	token := first.Token()
-	var v fence.Value[int]
-	_, err := v.Read(first.Context(), token)
-	require.NoError(t, err)
-	require.NoError(t, v.Write(t.Context(), token, 1), "a bare token is accepted, and erases nothing")
+func TestGuardsAcceptATokenOnlyFromItsFirstHolder(t *testing.T) {
+	a, b := twin(t.Context(), t, "lock"), twin(t.Context(), t, "lock")
+	r1, r2 := twin(t.Context(), t, "lock", redlock.WithShared()), twin(t.Context(), t, "lock", redlock.WithShared())
+	token, next := a.Token(), a.Token()+1
+	bare := testenv.Bounded(t)
+	bind := func(l *redlock.Lock) context.Context {
+		require.Equal(t, token, l.Token())
+		ctx, cancel := l.Bind(bare)
+		t.Cleanup(cancel)
+		return ctx
+	}
+	first, second, reader, otherReader := bind(a), bind(b), bind(r1), bind(r2)
+	later := lockctx.WithHolder(bare, next, lockctx.NewHolder(next, "later"))
+	laterTwin := lockctx.WithHolder(bare, next, lockctx.NewHolder(next, "twin"))
 
-	err = v.Write(second.Context(), token, 2)
+	tests := map[string][]struct {
+		by context.Context
+		operation
+	}{
+		"a read keeps the token": {
+			{first, operation{op: read, token: token}},
+			{second, operation{op: read, token: token, refusedBy: token}},
+			{second, operation{op: write, token: token, value: 8, refusedBy: token}},
+			{first, operation{op: read, token: token}},
+		},
+		"a write keeps the token": {
+			{first, operation{op: write, token: token, value: 7}},
+			{second, operation{op: write, token: token, value: 8, refusedBy: token}},
+			{second, operation{op: read, token: token, refusedBy: token}},
+			{first, operation{op: read, token: token, value: 7}},
+		},
+		"a holder can retry": {
+			{first, operation{op: read, token: token}},
+			{first, operation{op: read, token: token}},
+			{first, operation{op: write, token: token, value: 7}},
+			{first, operation{op: write, token: token, value: 7}},
+			{first, operation{op: read, token: token, value: 7}},
+		},
+		"a bare token is accepted and erases nothing": {
+			{first, operation{op: read, token: token}},
+			{bare, operation{op: write, token: token, value: 7}},
+			{bare, operation{op: read, token: token, value: 7}},
+			{second, operation{op: write, token: token, value: 8, refusedBy: token}},
+			{first, operation{op: read, token: token, value: 7}},
+		},
+		"a read claims a token that a bare caller stored": {
+			{bare, operation{op: write, token: token, value: 7}},
+			{first, operation{op: read, token: token, value: 7}},
+			{second, operation{op: write, token: token, value: 8, refusedBy: token}},
+		},
+		"a write claims a token that a bare caller stored": {
+			{bare, operation{op: read, token: token}},
+			{first, operation{op: write, token: token, value: 7}},
+			{second, operation{op: read, token: token, refusedBy: token}},
+		},
+		"a holder does not count after a bare caller raised the token": {
+			{first, operation{op: write, token: token, value: 7}},
+			{bare, operation{op: read, token: next, value: 7}},
+			{first, operation{op: write, token: token, value: 8, refusedBy: next}},
+			{later, operation{op: write, token: next, value: 9}},
+			{laterTwin, operation{op: read, token: next, refusedBy: next}},
+		},
+		"a larger token replaces the holder": {
+			{first, operation{op: write, token: token, value: 7}},
+			{later, operation{op: read, token: next, value: 7}},
+			{first, operation{op: read, token: token, refusedBy: next}},
+			{second, operation{op: write, token: token, value: 8, refusedBy: next}},
+			{laterTwin, operation{op: write, token: next, value: 8, refusedBy: next}},
+			{later, operation{op: write, token: next, value: 9}},
+		},
+		"readers share a token and do not claim it": {
+			{reader, operation{op: read, token: token}},
+			{otherReader, operation{op: read, token: token}},
+			{first, operation{op: write, token: token, value: 7}},
+			{reader, operation{op: read, token: token, value: 7}},
+			{second, operation{op: read, token: token, refusedBy: token}},
+		},
+	}
+	test := func(t *testing.T, newResource func(testing.TB) resource) {
+		for name, steps := range tests {
+			t.Run(name, func(t *testing.T) {
+				r := newResource(t)
 
-	requireStale(t, err, fence.StaleError{Token: token, Seen: token})
-	assert.ErrorContains(t, err, "another holder")
-	assert.NoError(t, v.Write(first.Context(), token, 3))
+				for _, step := range steps {
+					performAndCheck(step.by, t, r, step.operation)
+				}
+			})
+		}
+	}
+	t.Run("memory", func(t *testing.T) { test(t, newMemory) })
+	t.Run("redis", func(t *testing.T) { test(t, openRedis(t)) })
+}
+
+func TestStaleErrorNamesAnotherHolderOfAnEqualToken(t *testing.T) {
+	assert.EqualError(t, &fence.StaleError{Token: ourToken, Seen: ourToken},
+		"fence: stale fencing token: another holder has already used 33")
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/live/proxy"
+	"github.com/quorumlock/quorumlock/internal/lockctx"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
@@ -242,10 +243,13 @@ func TestRedisLoadsAMissingScriptAgain(t *testing.T) {
 func TestRedisGetWritesNothingIfTheTokenIsAlreadyStored(t *testing.T) {
 	client := connect(t, startRedis(t))
 	value := fence.NewRedis(client, "catalog")
-	require.NoError(t, value.Set(testenv.Bounded(t), ourToken, "old"))
+	held := lockctx.WithHolder(testenv.Bounded(t), ourToken, lockctx.NewHolder(ourToken, "value"))
+	require.NoError(t, value.Set(held, ourToken, "old"))
 
 	err := client.Watch(testenv.Bounded(t), func(tx *redis.Tx) error {
 		_, _, err := value.Get(testenv.Bounded(t), ourToken)
+		require.NoError(t, err)
+		_, _, err = value.Get(held, ourToken)
 		require.NoError(t, err)
 		_, err = tx.TxPipelined(testenv.Bounded(t), func(p redis.Pipeliner) error {
 			return p.Ping(testenv.Bounded(t)).Err()
