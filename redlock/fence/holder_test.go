@@ -177,6 +177,7 @@ func TestGuardsAcceptATokenOnlyFromItsFirstHolder(t *testing.T) {
 	}
 	t.Run("memory", func(t *testing.T) { test(t, newMemory) })
 	t.Run("redis", func(t *testing.T) { test(t, openRedis(t)) })
+	t.Run("http", func(t *testing.T) { test(t, openHTTP(t)) })
 }
 
 func TestStaleErrorNamesAnotherHolderOfAnEqualToken(t *testing.T) {
