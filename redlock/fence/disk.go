@@ -15,6 +15,8 @@ type disk interface {
 	List(folder string) (names []string, err error)
 	Mkdir(path string) error
 	Rename(from, to string) error
+	Symlink(target, path string) error
+	Readlink(path string) (target string, err error)
 	RemoveAll(path string) error
 	Sync(*os.File) error
 }
@@ -26,6 +28,9 @@ func (osDisk) Mkdir(path string) error      { return os.Mkdir(path, 0o755) }
 func (osDisk) Rename(from, to string) error { return os.Rename(from, to) }
 func (osDisk) RemoveAll(path string) error  { return os.RemoveAll(path) }
 func (osDisk) Sync(file *os.File) error     { return file.Sync() }
+
+func (osDisk) Symlink(target, path string) error    { return os.Symlink(target, path) }
+func (osDisk) Readlink(path string) (string, error) { return os.Readlink(path) }
 
 func (osDisk) OpenFile(path string, flag int, mode fs.FileMode) (*os.File, error) {
 	return os.OpenFile(path, flag, mode)

@@ -12,10 +12,14 @@ import (
 )
 
 // touch sets a file's timestamps to the current time. Unlike os.Chtimes, it requires only write
-// permission.
+// permission, and does not follow a symbolic link.
 func touch(path string) {
-	const now = 1<<30 - 1 // UTIME_NOW
-	syscall.UtimesNano(path, []syscall.Timespec{{Nsec: now}, {Nsec: now}})
+	const noFollow = 0x100 // AT_SYMLINK_NOFOLLOW
+	workingFolder := -100  // AT_FDCWD
+	if name, err := syscall.BytePtrFromString(path); err == nil {
+		// Null in place of the times means now.
+		syscall.Syscall6(syscall.SYS_UTIMENSAT, uintptr(workingFolder), uintptr(unsafe.Pointer(name)), 0, noFollow, 0, 0)
+	}
 }
 
 // aclAttribute is the extended attribute in which Linux stores an access control list (ACL): a

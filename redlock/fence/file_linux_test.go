@@ -6,13 +6,16 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"os/exec"
 	"syscall"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorumlock/quorumlock/internal/lockctx"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
@@ -75,6 +78,21 @@ func TestEachUserRenewsTheRecord(t *testing.T) {
 	assert.GreaterOrEqual(t, info.ModTime(), sixMonthsAgo, "modification time of the token")
 }
 
+// A leader can keep one token for months, so each of its operations must renew its link too.
+func TestHolderRenewsItsLink(t *testing.T) {
+	t.Chdir(t.TempDir())
+	file := fence.NewFile("report")
+	require.NoError(t, writing(file, 33)())
+	const link = ".report.fence/33.draft-holder"
+	require.NoError(t, exec.Command("touch", "-h", "-t", "200101010000", link).Run())
+
+	require.NoError(t, reading(file, 33)())
+
+	info, err := os.Lstat(link)
+	require.NoError(t, err)
+	assert.Greater(t, info.ModTime().Year(), 2001)
+}
+
 // In a sticky folder such as /tmp, users cannot rename each other's files. Alice owns the report, and
 // must still be able to write it after root has read it.
 func TestReadInAStickyFolderDoesNotLockTheOwnerOut(t *testing.T) {
@@ -90,6 +108,12 @@ func TestReadInAStickyFolderDoesNotLockTheOwnerOut(t *testing.T) {
 		},
 		"the file is missing": func(t *testing.T, file *fence.File) {
 			require.ErrorIs(t, reading(file, 31)(), fs.ErrNotExist)
+			require.NoError(t, asUser(t, alice, writing(file, 32)))
+			assert.NoFileExists(t, ".report.fence/31.draft-holder", "Alice cannot delete a link of root's")
+		},
+		"root has failed to create the file": func(t *testing.T, file *fence.File) {
+			require.ErrorIs(t, reading(file, 31)(), fs.ErrNotExist)
+			require.ErrorIs(t, file.WriteFrom(holding(31), 31, iotest.ErrReader(errFailure)), errFailure)
 			require.NoError(t, asUser(t, alice, writing(file, 32)))
 		},
 		"the record is owned by root": func(t *testing.T, _ *fence.File) {
@@ -132,17 +156,22 @@ func asUser(t *testing.T, user int, do func() error) error {
 	return do()
 }
 
+// holding returns a context with a holder of token.
+func holding(token redlock.Token) context.Context {
+	return lockctx.WithHolder(context.Background(), token, lockctx.NewHolder(token, "value"))
+}
+
 // reading returns a function that reads file with token.
 func reading(file *fence.File, token redlock.Token) func() error {
 	return func() error {
-		_, err := file.Read(context.Background(), token)
+		_, err := file.Read(holding(token), token)
 		return err
 	}
 }
 
 // writing returns a function that writes file with token.
 func writing(file *fence.File, token redlock.Token) func() error {
-	return func() error { return file.Write(context.Background(), token, []byte("new")) }
+	return func() error { return file.Write(holding(token), token, []byte("new")) }
 }
 
 // The extended attributes in which Linux stores access control lists (ACLs).

@@ -178,6 +178,7 @@ func TestGuardsAcceptATokenOnlyFromItsFirstHolder(t *testing.T) {
 	t.Run("memory", func(t *testing.T) { test(t, newMemory) })
 	t.Run("redis", func(t *testing.T) { test(t, openRedis(t)) })
 	t.Run("http", func(t *testing.T) { test(t, openHTTP(t)) })
+	t.Run("file", func(t *testing.T) { test(t, newFile) })
 }
 
 func TestStaleErrorNamesAnotherHolderOfAnEqualToken(t *testing.T) {

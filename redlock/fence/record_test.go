@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorumlock/quorumlock/internal/lockctx"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -32,6 +33,15 @@ type takeover struct {
 	used        bool // token 32 has already written the file
 	earlyWrites bool // the earlier holder writes instead of reading
 	laterWrites bool // the later holder writes after its read
+	bare        bool // the callers pass only their tokens
+}
+
+// caller returns the race's caller with this token.
+func (race takeover) caller(token redlock.Token) caller {
+	if race.bare {
+		return caller{token: token}
+	}
+	return firstHolder(token)
 }
 
 func TestFileIsSafeWhereverProcessesAreStopped(t *testing.T) {
@@ -46,6 +56,8 @@ func TestFileIsSafeWhereverProcessesAreStopped(t *testing.T) {
 	for name, race := range tests {
 		t.Run(name, func(t *testing.T) {
 			assert.NoError(t, tryEveryInterleaving(t, unsynced{}, race))
+			race.bare = true
+			assert.NoError(t, tryEveryInterleaving(t, unsynced{}, race), "with bare tokens")
 		})
 	}
 }
@@ -76,12 +88,12 @@ func tryEveryInterleaving(t *testing.T, d disk, race takeover) error {
 			if race.used {
 				require.NoError(t, file.Write(t.Context(), 32, []byte("old")))
 			}
-			operation := reads(33)
+			operation := race.caller(33).read
 			if race.earlyWrites {
-				operation = writes(33)
+				operation = race.caller(33).write
 			}
 
-			early, later := startProcess(d, file.path, operation), startProcess(d, file.path, reads(34))
+			early, later := startProcess(d, file.path, operation), startProcess(d, file.path, race.caller(34).read)
 			early.run(earlySteps)
 			later.run(laterSteps)
 			earlyEnded, laterEnded = early.ended, later.ended
@@ -97,11 +109,11 @@ func tryEveryInterleaving(t *testing.T, d disk, race takeover) error {
 // continueBoth uses the file with token 34 while both processes are stopped, and then lets them
 // finish. It returns a violation as an error, because one test expects to find one.
 func continueBoth(file *File, early, later *process, race takeover) error {
-	found, err := reads(34)(file) // would hang if a stopped process could block it
+	found, err := race.caller(34).read(file) // would hang if a stopped process could block it
 	want := found
 	if race.laterWrites {
 		want = "new"
-		err = errors.Join(err, file.Write(context.Background(), 34, []byte(want)))
+		err = errors.Join(err, file.Write(race.caller(34).context(), 34, []byte(want)))
 	}
 
 	early.finish()
@@ -109,7 +121,9 @@ func continueBoth(file *File, early, later *process, race takeover) error {
 
 	final, _ := os.ReadFile(file.path) // a missing file counts as empty
 	left, globErr := filepath.Glob(filepath.Join(filepath.Dir(file.path), ".data.fence", "*"))
-	_, staleReadErr := reads(33)(file)
+	// The earlier holder may have created its link late. The next accepted operation deletes it.
+	left = slices.DeleteFunc(left, func(path string) bool { return strings.HasSuffix(path, holderSuffix) })
+	_, staleReadErr := race.caller(33).read(file)
 	err = errors.Join(err, later.err)
 	earlyWriteSucceeded := early.err == nil
 	earlyWriteWasSeen := found == "written by 33"
@@ -129,10 +143,164 @@ func continueBoth(file *File, early, later *process, race takeover) error {
 		return fmt.Errorf("the earlier write returns %v, and the later holder has read %q", early.err, found)
 	case !errors.Is(staleReadErr, ErrStale):
 		return fmt.Errorf("the token went back: %v", staleReadErr)
-	case len(left) != 1: // only the token folder may remain
+	case len(left) != 1: // no draft may remain beside the token folder
 		return fmt.Errorf("the record has %q", left)
 	}
 	return nil
+}
+
+func TestFileAcceptsOneOfTwoHoldersWhereverTheyAreStopped(t *testing.T) {
+	for _, used := range []bool{false, true} {
+		assert.NoError(t, raceTwoHolders(t, unsynced{}, used, secondHolder(33).write), "write, used file: %t", used)
+		assert.NoError(t, raceTwoHolders(t, unsynced{}, used, secondHolder(33).read), "read, used file: %t", used)
+	}
+}
+
+// replacesLinks is a disk on which a new link replaces an existing one, as a renamed file would.
+type replacesLinks struct{ unsynced }
+
+func (d replacesLinks) Symlink(target, path string) error {
+	return errors.Join(d.RemoveAll(path), d.unsynced.Symlink(target, path))
+}
+
+// This shows that raceTwoHolders can find a real bug.
+func TestTwoHoldersAreAcceptedIfALinkCanBeReplaced(t *testing.T) {
+	err := raceTwoHolders(t, replacesLinks{}, true, secondHolder(33).write)
+
+	assert.ErrorContains(t, err, "the two holders return <nil> and <nil>")
+}
+
+// raceTwoHolders stops a write by one holder of token 33 and an operation by another at every
+// combination of their steps. Exactly one must be accepted. It returns the first violation.
+func raceTwoHolders(t *testing.T, d disk, used bool, operation func(*File) (string, error)) error {
+	t.Helper()
+	for aSteps, aEnded := 1, false; !aEnded; aSteps++ {
+		for bSteps, bEnded := 1, false; !bEnded; bSteps++ {
+			file := &File{path: filepath.Join(t.TempDir(), "data"), disk: d}
+			if used {
+				_, err := writes(32)(file)
+				require.NoError(t, err)
+			}
+			a, b := startProcess(d, file.path, writes(33)), startProcess(d, file.path, operation)
+			a.run(aSteps)
+			b.run(bSteps)
+			aEnded, bEnded = a.ended, b.ended
+			a.finish()
+			b.finish()
+
+			final, _ := os.ReadFile(file.path) // a missing file counts as empty
+			aWrote := string(final) == firstHolder(33).text()
+			aWon := a.err == nil && errors.Is(b.err, ErrStale) && aWrote
+			bWon := b.err == nil && errors.Is(a.err, ErrStale) && !aWrote
+			if !aWon && !bWon {
+				return fmt.Errorf("stopped at steps %d and %d: the two holders return %v and %v, and the file has %q",
+					aSteps, bSteps, a.err, b.err, final)
+			}
+		}
+	}
+	return nil
+}
+
+// A later token deletes the first holder's link, so a stopped second holder can create it again.
+func TestFileRefusesASecondHolderAfterALaterTokenDeletedTheLink(t *testing.T) {
+	assert.NoError(t, raceSecondHolderAndLaterToken(t, func() disk { return unsynced{} }))
+}
+
+// listsTokenOnce is a disk that repeats its first listing of the token folder. With it, a process does
+// not check the token again after it has created its link.
+type listsTokenOnce struct {
+	unsynced
+	names []string
+}
+
+func (d *listsTokenOnce) List(path string) (_ []string, err error) {
+	if filepath.Base(path) != "token" {
+		return d.unsynced.List(path)
+	}
+	if d.names == nil {
+		d.names, err = d.unsynced.List(path)
+	}
+	return d.names, err
+}
+
+// This shows that raceSecondHolderAndLaterToken can find a real bug.
+func TestSecondHolderOverwritesDataIfItChecksTheTokenOnlyOnce(t *testing.T) {
+	err := raceSecondHolderAndLaterToken(t, func() disk { return new(listsTokenOnce) })
+
+	assert.ErrorContains(t, err, `has read "written by 33, second holder"`)
+}
+
+// listsLinksFirst is a disk on which a later holder deletes a link before the drafts with its token,
+// which is the order that a second holder could exploit.
+type listsLinksFirst struct{ unsynced }
+
+func (d listsLinksFirst) List(path string) ([]string, error) {
+	names, err := d.unsynced.List(path)
+	slices.Sort(names)
+	slices.Reverse(names) // the random part of a draft's name is in uppercase
+	return names, err
+}
+
+// raceSecondHolderAndLaterToken lets the first holder of token 33 write. It then stops a write by a
+// second holder and a read with token 34 at every combination of their steps. newDisk returns the
+// second holder's disk. It returns the first violation.
+func raceSecondHolderAndLaterToken(t *testing.T, newDisk func() disk) error {
+	t.Helper()
+	for secondSteps, secondEnded := 1, false; !secondEnded; secondSteps++ {
+		for laterSteps, laterEnded := 1, false; !laterEnded; laterSteps++ {
+			file := NewFileWithoutSync(filepath.Join(t.TempDir(), "data"))
+			_, err := writes(33)(file)
+			require.NoError(t, err)
+			second := startProcess(newDisk(), file.path, secondHolder(33).write)
+			later := startProcess(listsLinksFirst{}, file.path, reads(34))
+			second.run(secondSteps)
+			later.run(laterSteps)
+			secondEnded, laterEnded = second.ended, later.ended
+			second.finish()
+			later.finish()
+
+			if !errors.Is(second.err, ErrStale) || later.err != nil || later.text != firstHolder(33).text() {
+				return fmt.Errorf("stopped at steps %d and %d: the second holder returns %v, and the later one returns %v and has read %q",
+					secondSteps, laterSteps, second.err, later.err, later.text)
+			}
+		}
+	}
+	return nil
+}
+
+// A process is killed at each of its disk calls in turn, and the same holder then reads. A power loss
+// after that read must take neither its token nor its link, whichever process wrote them.
+func TestFileAcceptsAHolderOnlyAfterItsTokenAndLinkAreDurable(t *testing.T) {
+	for name, killed := range map[string]caller{"same holder": firstHolder(33), "bare token": {token: 33}} {
+		for lastCall, finished := 0, false; !finished; lastCall++ {
+			file := NewFileWithoutSync(filepath.Join(t.TempDir(), "data"))
+			_, err := writes(32)(file)
+			require.NoError(t, err)
+			dirty := map[string]bool{} // the folders with entries that a power loss would undo
+			track := func(call, path string) error {
+				switch call {
+				case "rename", "symlink":
+					dirty[filepath.Dir(path)] = true
+				case "sync":
+					delete(dirty, path)
+				}
+				return nil
+			}
+			calls := 0
+			_, err = killed.read(watchedFile(file.disk, file.path, func(call, path string) error {
+				if calls++; calls > lastCall {
+					return errors.New("killed")
+				}
+				return track(call, path)
+			}))
+			finished = err == nil
+
+			_, err = reads(33)(watchedFile(file.disk, file.path, track))
+
+			require.NoError(t, err, "%s, killed after call %d", name, lastCall)
+			assert.Empty(t, dirty, "%s, killed after call %d", name, lastCall)
+		}
+	}
 }
 
 // Three writers with token 33 stop at the same step, so there can be three drafts. One read with token
@@ -178,7 +346,7 @@ func TestFileRemovesWhatAKilledWriterHasLeft(t *testing.T) {
 
 		assert.NoError(t, err, "killed at step %d", steps)
 		assert.Contains(t, []string{"old", "written by 33"}, text, "killed at step %d", steps)
-		want := []string{".", ".data.fence", ".data.fence/token", ".data.fence/token/34", "data"}
+		want := []string{".", ".data.fence", ".data.fence/34.draft-holder", ".data.fence/token", ".data.fence/token/34", "data"}
 		assert.Equal(t, want, pathsUnder(t, folder), "killed at step %d", steps)
 
 		killed.finish() // lets its goroutine exit
@@ -204,7 +372,7 @@ func TestWriteSyncsEachStepBeforeTheNext(t *testing.T) {
 	draftSuffix := regexp.MustCompile(`-[A-Z2-7]{26,}`) // random, in base32
 	var calls []string
 	file := watchedFile(osDisk{}, filepath.Join(folder, "data"), func(call, path string) error {
-		if call != "sync" && call != "rename" {
+		if call != "sync" && call != "rename" && call != "symlink" {
 			return nil
 		}
 		name, err := filepath.Rel(folder, path)
@@ -212,7 +380,12 @@ func TestWriteSyncsEachStepBeforeTheNext(t *testing.T) {
 		return err
 	})
 
-	require.NoError(t, file.Write(t.Context(), 33, []byte("new")))
+	callsOf := func(operation func(*File) (string, error)) []string {
+		calls = nil
+		_, err := operation(file)
+		require.NoError(t, err)
+		return calls
+	}
 
 	want := []string{
 		// Create the record.
@@ -224,12 +397,17 @@ func TestWriteSyncsEachStepBeforeTheNext(t *testing.T) {
 		// Raise the token.
 		"rename .data.fence/token/33",
 		"sync .data.fence/token",
+		// Record the holder.
+		"symlink .data.fence/33.draft-holder",
+		"sync .data.fence",
 		// Replace the file.
 		"sync .data.fence/33.draft",
 		"rename data",
 		"sync .",
 	}
-	assert.Equal(t, want, calls)
+	assert.Equal(t, want, callsOf(writes(33)))
+	assert.Equal(t, []string{"sync .data.fence"}, callsOf(reads(33)), "a holder's next operation")
+	assert.Equal(t, []string{"sync .data.fence/token"}, callsOf(caller{token: 33}.read), "a bare token")
 }
 
 // The first pass fails the first disk call, the next pass the second, and so on. The write must report
@@ -359,23 +537,44 @@ func (p *process) finish() {
 	}
 }
 
-// reads returns an operation that reads the file, and treats a missing file as empty.
-func reads(token redlock.Token) func(*File) (string, error) {
-	return func(f *File) (string, error) {
-		text, err := f.Read(context.Background(), token)
-		if errors.Is(err, fs.ErrNotExist) {
-			err = nil
-		}
-		return string(text), err
-	}
+// A caller uses a File with a token.
+type caller struct {
+	token  redlock.Token
+	holder string // "" for a bare token
+	suffix string // tells its writes from those of other callers with that token
 }
 
-// writes returns an operation that writes "written by TOKEN".
-func writes(token redlock.Token) func(*File) (string, error) {
-	return func(f *File) (string, error) {
-		return "", f.Write(context.Background(), token, fmt.Append(nil, "written by ", token))
-	}
+func firstHolder(token redlock.Token) caller {
+	return caller{token: token, holder: lockctx.NewHolder(token, "first")}
 }
+
+func secondHolder(token redlock.Token) caller {
+	return caller{token: token, holder: lockctx.NewHolder(token, "second"), suffix: ", second holder"}
+}
+
+func (c caller) context() context.Context {
+	return lockctx.WithHolder(context.Background(), c.token, c.holder)
+}
+
+// text returns what the caller writes, which begins with "written by TOKEN".
+func (c caller) text() string { return fmt.Sprint("written by ", c.token, c.suffix) }
+
+// read reads the file, and treats a missing file as empty.
+func (c caller) read(f *File) (string, error) {
+	text, err := f.Read(c.context(), c.token)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = nil
+	}
+	return string(text), err
+}
+
+func (c caller) write(f *File) (string, error) {
+	return "", f.Write(c.context(), c.token, []byte(c.text()))
+}
+
+// reads and writes return the operations of a token's first holder.
+func reads(token redlock.Token) func(*File) (string, error)  { return firstHolder(token).read }
+func writes(token redlock.Token) func(*File) (string, error) { return firstHolder(token).write }
 
 // A watchedDisk calls a hook before each operation, and fails the operation if the hook fails.
 type watchedDisk struct {
@@ -410,6 +609,17 @@ func (d watchedDisk) Mkdir(path string) error {
 
 func (d watchedDisk) Rename(from, to string) error {
 	return d.do("rename", to, func() error { return d.disk.Rename(from, to) })
+}
+
+func (d watchedDisk) Symlink(target, path string) error {
+	return d.do("symlink", path, func() error { return d.disk.Symlink(target, path) })
+}
+
+func (d watchedDisk) Readlink(path string) (string, error) {
+	if err := d.before("readlink", path); err != nil {
+		return "", err
+	}
+	return d.disk.Readlink(path)
 }
 
 func (d watchedDisk) RemoveAll(path string) error {

@@ -59,6 +59,18 @@ func (r record) shareIfFileMissing() {
 	}
 }
 
+// awaitsOwner reports whether the record is shared by shareIfFileMissing, and the file is still
+// missing. A read must then create no link, because the file's future owner could not delete it.
+// That loses no update: of two holders that have read the missing file, only one can write it.
+func (r record) awaitsOwner() bool {
+	folder, err := os.Lstat(r.folder)
+	if err != nil || folder.Mode()&fs.ModeSticky == 0 {
+		return false
+	}
+	_, err = os.Lstat(r.file)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
 // transferToOwner transfers a root-owned record to the file's owner. It does nothing unless the
 // process runs as root and the file exists in a sticky folder. It changes the inner folder first,
 // because the new owner of the outer folder could replace it.
