@@ -96,3 +96,20 @@ func TestTransportTurnsEachRequestIntoAStep(t *testing.T) {
 		assert.Contains(t, report.Errors, "The state is 99")
 	})
 }
+
+// A holder differs from run to run. It appears wherever a step describes a guard's arguments or results.
+func TestReportShowsNoRandomHolder(t *testing.T) {
+	s := sellOverHTTP(t, "/plain", "/guarded")
+	sell := s.A
+	s.A = func(ctx context.Context, p *redlocktest.Process) error {
+		err := p.Client.Do(ctx, "stock", func(ctx context.Context, l *redlock.Lock) error {
+			return p.Step(ctx, "send "+fence.HolderFrom(ctx, l.Token()), func(context.Context) error { return nil })
+		})
+		return errors.Join(err, sell(ctx, p))
+	}
+
+	report := exploreInRealTime(t, s)
+
+	assert.Contains(t, report.Errors, "A send token1-holder")
+	assert.NotRegexp(t, `-[0-9a-f]{16}`, report.Errors)
+}

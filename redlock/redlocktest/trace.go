@@ -31,6 +31,13 @@ var leaseLength = regexp.MustCompile(`: it was not extended for [\dhms.]+( \(for
 // describeError formats an error that may come from a call.
 func describeError(err error) string { return leaseLength.ReplaceAllString(err.Error(), "") }
 
+// holderPattern matches a guard's holder, which is a token followed by random digits.
+var holderPattern = regexp.MustCompile(`\b(\d{15,16})-[0-9a-f]{16}\b`)
+
+// maskHolders removes the random part of each holder in text, so that a schedule always has the same
+// trace. No information is lost, because the token identifies the grant.
+func maskHolders(text string) string { return holderPattern.ReplaceAllString(text, "$1-holder") }
+
 func (r *run) recordReturn(p *Process) {
 	switch {
 	case p.Client == nil: // the network is not a call; see sendLater
@@ -58,7 +65,7 @@ func (r *run) note(s *step, result string, err error) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	s.line.result = result
+	s.line.result = maskHolders(result)
 }
 
 // formatTrace returns the trace as text. B's lines are indented, and tokens are numbered in
