@@ -46,6 +46,26 @@ func TestReadAndWriteHaveAStatusForEachOutcome(t *testing.T) {
 	assertFile(t, path, "input\n")
 }
 
+func TestReadAndWriteRefuseASecondHolderOfAToken(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "report")
+	withHolder := func(holder string) []string { return append(withToken("34"), "REDLOCK_HOLDER="+holder) }
+	first, second := withHolder("34-0123456789abcdef"), withHolder("34-fedcba9876543210")
+	execute(first, "write", path).assertExit(t, 0)
+
+	for _, command := range []string{"read", "write"} {
+		got := execute(second, command, path)
+
+		got.assertExit(t, exitStale, "another holder has already used 34")
+		assert.NotContains(t, got.stderr, "larger")
+		assert.Empty(t, got.stdout)
+
+		execute(first, command, path).assertExit(t, 0)
+		execute(withToken("34"), command, path).assertExit(t, 0)
+		// An inner run of an earlier release replaces the token, but passes the outer holder on.
+		execute(withHolder("33-fedcba9876543210"), command, path).assertExit(t, 0)
+	}
+}
+
 func TestReadAndWriteKeepTheFileAfterAnInvalidCall(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "report")
 	execute(withToken("35"), "write", path).assertExit(t, 0)
@@ -120,7 +140,7 @@ func TestRunPassesOnTheStatusOfAStaleWrite(t *testing.T) {
 			require.NoError(t, input.Close())
 			got := p.wait()
 
-			got.assertExit(t, exitStale, "a holder with a larger token")
+			got.assertExit(t, exitStale, "another holder of the lock has used the file")
 			assertContainsIf(t, tt.lost, got.stderr, "was lost before the command exited")
 			assertFile(t, path, "first\n")
 		})

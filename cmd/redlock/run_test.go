@@ -88,6 +88,21 @@ func TestRunGivesEachCommandALargerToken(t *testing.T) {
 	}
 }
 
+func TestCommandsPassOnlyTheJobsOwnHolder(t *testing.T) {
+	const printHolder = `echo "$REDLOCK_TOKEN ${REDLOCK_HOLDER-unset}"`
+	env := append(startMasters(t, 1).env(), "REDLOCK_HOLDER=33-0123456789abcdef")
+
+	for _, command := range []string{"run", "lead"} {
+		got := execute(env, command, "--key", command, longTTL, "sh", "-c", printHolder)
+
+		got.assertExit(t, 0)
+		token, holder, _ := strings.Cut(got.stdout, " ")
+		assert.Regexp(t, "^"+token+`-[0-9a-f]{16}\n$`, holder, command)
+	}
+
+	execute(env, "run", "--key", "k", "--shared", longTTL, "sh", "-c", printHolder).assertExit(t, 0, " unset")
+}
+
 func TestRunStartsNothingWhileTheLockIsHeld(t *testing.T) {
 	c := startMasters(t, 5)
 	l := c.acquire("k")
