@@ -10,7 +10,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
-const schema = `CREATE TABLE item (name TEXT PRIMARY KEY, stock BIGINT NOT NULL, token BIGINT NOT NULL DEFAULT 0)`
+const schema = `CREATE TABLE item (name TEXT PRIMARY KEY, stock BIGINT NOT NULL,
+	token BIGINT NOT NULL DEFAULT 0, token_holder VARCHAR(40))`
 
 // ErrSoldOut is returned when there is not enough stock for a sale.
 var ErrSoldOut = errors.New("sold out")
