@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -68,6 +69,50 @@ func TestMixedFleetHasNoOverlapAndRisingTokens(t *testing.T) {
 	grants := requireSafe(t, readFile(t, filepath.Join(dir, "log")))
 	assert.Equal(t, map[string]int{"writer": 4 * runs, "reader": 2 * runs}, grants)
 	assert.Equal(t, fmt.Sprintln(grants["writer"]), readFile(t, filepath.Join(dir, "count")))
+
+	// The checkout writes last, and the fleet is then rolled back.
+	write := func(command string) (links []string) {
+		mustRun(t, dir, command, "run", "--key", "job", "--ttl", "10m", "--", "sh", "-ec", job, "job", "writer", command)
+		links, err := filepath.Glob(filepath.Join(dir, ".count.fence", "*.draft-holder"))
+		require.NoError(t, err)
+		return links
+	}
+	assert.Len(t, write(commands[1]), 1, "the checkout stores its holder")
+	assert.Empty(t, write(commands[0]), "the last release deletes the stale holder")
+	assert.Equal(t, fmt.Sprintln(grants["writer"]+2), readFile(t, filepath.Join(dir, "count")))
+}
+
+func TestMixedFleetSharesARedisGuard(t *testing.T) {
+	const runs, machinesPerRelease = 10, 2
+	all := takeMasters(t)
+	urls := masterstest.URLs(all, "")
+	source, err := filepath.Abs("testdata/redisguard/main.go")
+	require.NoError(t, err)
+	last, current := BuildLastRelease(t, ".", source)+"/main", buildCheckout(t, source)+"/main"
+	ctx := testenv.Bounded(t)
+
+	var machines sync.WaitGroup
+	for _, program := range slices.Repeat([]string{last, current}, machinesPerRelease) {
+		machines.Go(func() {
+			for range runs {
+				out, err := exec.CommandContext(ctx, program, urls...).CombinedOutput()
+				assert.NoError(t, err, "%s:\n%s", program, out)
+			}
+		})
+	}
+	machines.Wait()
+
+	// The checkout writes last, the fleet is rolled back, and then it is upgraded again.
+	sum := 2 * machinesPerRelease * runs
+	for _, program := range []string{current, last, last, current} {
+		sum++
+		assert.Equal(t, fmt.Sprint(sum), mustRun(t, ".", append([]string{program}, urls...)...))
+		hash, err := all[0].Client().HGetAll(ctx, "count").Result()
+		require.NoError(t, err)
+		require.NotEmpty(t, hash["holder"])
+		assert.Equal(t, program == current, strings.HasPrefix(hash["holder"], hash["mark"]+"-"),
+			"only the checkout stores the holder of its token: %v", hash)
+	}
 }
 
 // requireSafe checks mutual exclusion and token order in the jobs' log. It returns the number of

@@ -3,6 +3,7 @@
 package stored
 
 import (
+	"context"
 	"io/fs"
 	"maps"
 	"os"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
+	"github.com/quorumlock/quorumlock/internal/lockctx"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -22,6 +24,17 @@ import (
 // storedToken is the token of the fixtures. Tokens are times in microseconds, and this one is in the
 // 23rd century, so no token exceeds it by chance.
 const storedToken redlock.Token = 8_000_000_000_000_000
+
+// The holder in the guards' fixtures, and another holder of the same token.
+const (
+	storedHolder = "8000000000000000-3f786850e387550f"
+	otherHolder  = "8000000000000000-0123456789abcdef"
+)
+
+// as returns a context in which storedToken has this holder.
+func as(ctx context.Context, holder string) context.Context {
+	return lockctx.WithHolder(ctx, storedToken, holder)
+}
 
 func TestMain(m *testing.M) { os.Exit(masterstest.Main(m)) }
 

@@ -88,15 +88,22 @@ var keyChecks = map[string]func(k keys){
 	"5748f164-turn.txt": func(k keys) {
 		k.assertHeld("report:turn", holder{owner: "billing", token: storedToken})
 	},
-	"e4aef7ed-guarded-hash.txt": func(k keys) {
+	"e4aef7ed-guarded-hash.txt": checkGuardedHash,
+	"unreleased-guarded-hash-with-holder.txt": func(k keys) {
 		resource := fence.NewRedis(k.all[0].Client(), "resource")
-		require.ErrorIs(k, resource.Set(k.ctx, storedToken-1, "stale"), fence.ErrStale)
-
-		value, _, err := resource.Get(k.ctx, storedToken+1)
-		require.NoError(k, err)
-		assert.Equal(k, "stored", value)
-		assert.NoError(k, resource.Set(k.ctx, storedToken+1, "new"))
+		require.ErrorIs(k, resource.Set(as(k.ctx, otherHolder), storedToken, "stale"), fence.ErrStale)
+		checkGuardedHash(k)
 	},
+}
+
+func checkGuardedHash(k keys) {
+	resource := fence.NewRedis(k.all[0].Client(), "resource")
+	require.ErrorIs(k, resource.Set(k.ctx, storedToken-1, "stale"), fence.ErrStale)
+
+	value, _, err := resource.Get(as(k.ctx, storedHolder), storedToken)
+	require.NoError(k, err)
+	assert.Equal(k, "stored", value)
+	assert.NoError(k, resource.Set(k.ctx, storedToken+1, "new"))
 }
 
 func checkReaders(k keys) {
