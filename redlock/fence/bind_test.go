@@ -67,7 +67,7 @@ func assertGuardsFind(t *testing.T, ctx context.Context, l *redlock.Lock, shared
 
 	// On SQLite, only the context tells SQL.Get whether the lock is shared, in which case a SELECT
 	// replaces the UPDATE that locks the row.
-	statement := lockStock(l.Token())
+	statement := claimStock(l)
 	if shared {
 		statement = selectStock("token, n", l.Token())
 	}

@@ -286,7 +286,7 @@ func openSQL(t testing.TB) func(testing.TB) resource {
 	_, err := db.ExecContext(testenv.Bounded(t), `CREATE TABLE IF NOT EXISTS numbers (
 		id    BIGINT PRIMARY KEY GENERATED ALWAYS AS IDENTITY,
 		value BIGINT NOT NULL,
-		token BIGINT NOT NULL DEFAULT 0)`)
+		token BIGINT NOT NULL DEFAULT 0, token_holder VARCHAR(40))`)
 	require.NoError(t, err)
 
 	return func(inner testing.TB) resource {

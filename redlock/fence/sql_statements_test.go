@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -199,7 +200,7 @@ func TestGetRecognizesAReaderByItsContextOnSQLite(t *testing.T) {
 	err = runScript(t, getAs(reader, ourToken), readOnlyUnknown, lockStock(ourToken))
 	require.NoError(t, err, "a reader with another token must lock the row")
 
-	err = runScript(t, getAs(writer, writer.Token()), readOnlyUnknown, lockStock(writer.Token()))
+	err = runScript(t, getAs(writer, writer.Token()), readOnlyUnknown, claimStock(writer))
 	require.NoError(t, err, "a writer must lock the row")
 }
 
@@ -246,6 +247,67 @@ func TestRowGuardsSendNothingThatCouldLowerTheToken(t *testing.T) {
 			assert.ErrorIs(t, err, redlock.ErrInvalid)
 		})
 	}
+}
+
+func TestRowGuardsRefuseToWriteTheirOwnColumns(t *testing.T) {
+	tests := []struct{ mark, column string }{
+		{"token", "TOKEN_HOLDER"},
+		{"token", `"token_holder"`},
+		{"token", "stock.token_holder"},
+		{"`token`", "token_holder"},
+		{"[token]", "token"},
+	}
+	for _, test := range tests {
+		table := fence.SQL{Table: "stock", Key: "id", Mark: test.mark, Columns: []string{test.column}}
+		setInSQL := func(tx *sql.Tx) error { return table.Set(t.Context(), tx, "k", ourToken, "") }
+		setInMySQL := func(tx *sql.Tx) error { return fence.MySQL(table).Set(t.Context(), tx, "k", ourToken, "") }
+
+		assert.ErrorIs(t, runScript(t, setInSQL), redlock.ErrInvalid, "SQL, %v", test)
+		assert.ErrorIs(t, runScript(t, setInMySQL), redlock.ErrInvalid, "MySQL, %v", test)
+	}
+}
+
+// An uncontended holder sends as many statements as a bare token does.
+func TestRowGuardsBindTheHolder(t *testing.T) {
+	l := twin(t.Context(), t, "lock")
+	ctx, token, holder := l.Context(), l.Token(), holderOf(l)
+	// record runs an operation, and gives each of its statements the next reply.
+	record := func(operation func(*sql.Tx) error, replies ...values) (bound values) {
+		err := inFakeTx(t, operation, func(statement string, args values) ([]values, error) {
+			assert.NotContains(t, statement, holder)
+			bound = append(bound, args...)
+			require.NotEmpty(t, replies, "an extra statement: %s", statement)
+			reply := replies[0]
+			replies = replies[1:]
+			return []values{reply}, nil
+		})
+		require.NoError(t, err)
+		assert.Empty(t, replies, "replies to statements that the guard has not sent")
+		return bound
+	}
+
+	assert.Contains(t, record(func(tx *sql.Tx) error { return sqlStock.Set(ctx, tx, "k", token, "8") }, nil), holder)
+	assert.Contains(t, record(func(tx *sql.Tx) error {
+		return sqlStock.GetForUpdate(ctx, tx, "k", token, new(string))
+	}, values{"7"}), holder)
+
+	get := func(tx *sql.Tx) error { return mysqlStock.Get(ctx, tx, "k", token, new(string)) }
+	unclaimed, claimed := values{int64(1), token, nil, "7"}, values{int64(1), token, holder, "7"}
+	assert.Contains(t, record(get, unclaimed, showStock.rows[0], nil, claimed), holder)
+	record(get, claimed)
+}
+
+// mattn's SQLite driver turns any text in a DATE column into a time.
+func TestGetRefusesAHolderThatIsNotText(t *testing.T) {
+	l := twin(t.Context(), t, "lock")
+	get := func(tx *sql.Tx) error { return sqlStock.Get(l.Context(), tx, "k", l.Token(), new(string)) }
+	read := step{
+		statement: "SELECT (SELECT count(*) FROM stock WHERE id = $1), token, token_holder, n FROM stock WHERE id = $1",
+		args:      values{"k"},
+		rows:      []values{{int64(1), l.Token(), time.Time{}, "7"}},
+	}
+
+	assert.ErrorContains(t, runScript(t, get, readOnlyIs("on"), read), "token_holder must be a VARCHAR(40)")
 }
 
 func TestGetMayReadTheTokenColumn(t *testing.T) {
@@ -458,6 +520,20 @@ func stockColumnFits(fits bool) step {
 // lockStock returns the UPDATE that raises the row's token and returns its columns.
 func lockStock(token redlock.Token) step {
 	return step{statement: sqlStock.ReadStatement(), args: values{"k", token}, rows: []values{{"7"}}}
+}
+
+// claimStock is like lockStock, but for a holder, which the UPDATE also compares and stores.
+func claimStock(l *redlock.Lock) step {
+	return step{
+		statement: "UPDATE stock SET token = CASE WHEN id = $1 THEN $2 ELSE token END, token_holder = $3" +
+			" WHERE id = $1 AND token <= $2 AND CAST(token AS BIGINT) <= CAST($2 AS BIGINT)" +
+			" AND (SELECT count(*) FROM stock WHERE id = $1) = 1" +
+			" AND CAST(COALESCE('16777217', token) AS BIGINT) = 16777217" +
+			" AND (token < $2 OR token_holder IS NULL OR CAST(token_holder AS TEXT) = $3" +
+			" OR CAST(token_holder AS TEXT) NOT LIKE CAST($2 AS BIGINT) || '-%') RETURNING n",
+		args: values{"k", l.Token(), holderOf(l)},
+		rows: []values{{"7"}},
+	}
 }
 
 func TestRowGuardsNameTheRowInADriverError(t *testing.T) {

@@ -206,7 +206,7 @@ func stockScenario(t *testing.T, driver, dsn string) redlocktest.Scenario {
 	db := openDB(t, driver, dsn)
 	mustExec(t, db,
 		`DROP TABLE IF EXISTS stock`,
-		`CREATE TABLE stock (id BIGINT PRIMARY KEY, n BIGINT NOT NULL, token BIGINT NOT NULL DEFAULT 0)`,
+		`CREATE TABLE stock (id BIGINT PRIMARY KEY, n BIGINT NOT NULL, token BIGINT NOT NULL DEFAULT 0, token_holder VARCHAR(40))`,
 		`INSERT INTO stock (id, n) VALUES (1, 0), (2, 0)`,
 	)
 

@@ -47,6 +47,13 @@ var rowGuardTests = []struct {
 	{name: "GetForUpdate keeps a later holder waiting", test: testGetForUpdateBlocks},
 	{name: "a transaction that may write locks the row", test: testGetLocksTheRow},
 	{name: "concurrent holders lose no update", test: testConcurrentHolders},
+	{name: "a stored row keeps its holder", test: testOpensStoredHolderColumn},
+	{name: "the first holder of a token keeps it", test: testRowKeepsFirstHolder},
+	{name: "a holder counts only for its token", test: testRowHolderOfAnotherToken},
+	{name: "one of two racing holders is accepted", test: testRacingRowHolders},
+	{name: "an old snapshot lets no second holder pass", test: testRowHolderInOldSnapshot},
+	{name: "a missing holder column is reported with its statement", test: testMissingHolderColumn},
+	{name: "a holder column of another type lets no second holder pass", test: testHolderColumnTypes},
 }
 
 // Each token and total is also the ID of a row, so an argument in the wrong place changes that row.
@@ -98,7 +105,7 @@ func testMissingRow(d database) {
 // Set may succeed or report the missing row, but it must not report success without having written.
 func testRowInsertedDuringSet(d database) {
 	insertRow := func() {
-		d.exec(fmt.Sprintf(`INSERT INTO invoice VALUES (%d, 'open', 40, %d)`, missingInvoice, holderToken))
+		d.exec(fmt.Sprintf(`INSERT INTO invoice VALUES (%d, 'open', 40, %d, NULL)`, missingInvoice, holderToken))
 	}
 	db := &pausingQueryer{Queryer: d.db, beforeStatement: 2, meanwhile: insertRow}
 

@@ -42,6 +42,24 @@ func testOpensStoredMarkColumn(d database) {
 
 	require.NoError(d, d.set(d.db, invoice1, storedToken+1, "paid"))
 	d.assertFirstInvoice(invoice{state: "paid", total: writtenTotal, token: storedToken + 1})
+
+	// A holder needs the migration, after which the stored token still counts.
+	stale, holder := d.asHolder("stale", storedToken), d.asHolder("holder", storedToken+1)
+	d.exec(d.migrationIn(holder.set(d.db, invoice1, storedToken+1, "void")))
+	d.requireStale(stale.set(d.db, invoice1, storedToken, "void"), storedToken, storedToken+1)
+	holder.assertState(d.db, invoice1, storedToken+1, "paid")
+}
+
+func testOpensStoredHolderColumn(d database) {
+	d.restore("invoice", fixtures+"unreleased-holder-column.sql")
+	stored := d
+	stored.ctx = lockctx.WithHolder(d.ctx, storedToken, "8000000000000000-3f786850e387550f")
+	other := d.asHolder("other", storedToken)
+
+	d.requireStale(other.set(d.db, invoice1, storedToken, "paid"), storedToken, storedToken)
+	stored.assertState(d.db, invoice1, storedToken, "sent")
+	other.assertState(d.db, invoice2, storedToken, "open") // its holder is that of an earlier token
+	other.assertState(d.db, invoice3, storedToken, "open") // it has no holder
 }
 
 // Each lock must find its stored row, instead of adding a new one.

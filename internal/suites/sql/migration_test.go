@@ -1,0 +1,148 @@
+package sql_test
+
+import (
+	"bufio"
+	"errors"
+	"os/exec"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorumlock/quorumlock/internal/child"
+	"github.com/quorumlock/quorumlock/internal/suites/stored"
+	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/fence"
+)
+
+// A program of the last release increments a total throughout an upgrade and its rollback. No lock
+// keeps it and the test apart, so only the guard prevents a lost update.
+func TestMigrationAddsTheHolderBesideTheLastRelease(t *testing.T) {
+	t.Parallel()
+	source, err := filepath.Abs("testdata/counter/main.go")
+	require.NoError(t, err)
+	program := filepath.Join(stored.BuildLastRelease(t, "internal/suites/sql", source), "main")
+
+	databases := []struct {
+		driver string
+		start  func(*testing.T) (dsn string)
+	}{
+		{"postgres", func(t *testing.T) string { return postgresDSN(t) }},
+		{"mysql", func(t *testing.T) string { return mariaDSN(t) }},
+		{"sqlite3", sqliteDSN},
+	}
+	guards := []struct {
+		kind      string
+		increment func(database, redlock.Token) error
+	}{
+		{"row", incrementThroughRow},
+	}
+	for _, db := range databases {
+		t.Run(db.driver, func(t *testing.T) {
+			s := setup{driver: db.driver, dsn: db.start(t)}
+			for _, g := range guards {
+				t.Run(g.kind, func(t *testing.T) {
+					d := openDatabase(t, s)
+					d.exec(`ALTER TABLE invoice DROP COLUMN token_holder`)
+					testMigration(d, startCounter(d, program, g.kind), g.increment)
+				})
+			}
+		})
+	}
+}
+
+func testMigration(d database, old *counter, increment func(database, redlock.Token) error) {
+	const rounds = 30
+	attempt := func() error {
+		token := time.Now().UnixMicro() | 1 // the old program's tokens are even
+		return increment(d.asHolder("new", token), token)
+	}
+	old.await(d, rounds)
+
+	// The new release fails until the operator has run the statement in its error.
+	migration := d.migrationIn(attempt())
+	old.await(d, rounds)
+	require.Equal(d, migration, d.migrationIn(attempt()))
+	d.exec(migration)
+
+	// Both releases run.
+	var increments int64
+	for goal := old.increments.Load() + rounds; increments < rounds || old.increments.Load() < goal; {
+		old.requireRunning(d)
+		if err := attempt(); !errors.Is(err, fence.ErrStale) {
+			require.NoError(d, err)
+			increments++
+		}
+		time.Sleep(time.Millisecond) // SQLite has no queue, so a tight loop could starve the old program
+	}
+
+	// After a rollback, the old program runs alone on the migrated table.
+	old.await(d, rounds)
+	require.NoError(d, old.stop(), "the old program: %s", &old.log)
+
+	var total int64
+	require.NoError(d, d.db.QueryRow(`SELECT total FROM invoice WHERE id = 1`).Scan(&total))
+	assert.Equal(d, initialTotal+old.increments.Load()+increments, total)
+}
+
+func incrementThroughRow(d database, token redlock.Token) error {
+	invoices := d.withRowGuard(invoices).guard
+	var state string
+	var total int
+	if err := invoices.Get(d.ctx, d.db, invoice1, token, &state, &total); err != nil {
+		return err
+	}
+	return invoices.Set(d.ctx, d.db, invoice1, token, state, total+1)
+}
+
+// A counter is a running testdata/counter.
+type counter struct {
+	increments atomic.Int64
+	ended      atomic.Bool
+	log        child.Tail
+	stop       func() error // lets the program finish its increment, and waits for its exit
+}
+
+func startCounter(d database, program, kind string) *counter {
+	c := new(counter)
+	cmd := exec.CommandContext(d.ctx, program, d.driver, d.dsn, kind)
+	cmd.Stderr = &c.log
+	stdin, err := cmd.StdinPipe()
+	require.NoError(d, err)
+	stdout, err := cmd.StdoutPipe()
+	require.NoError(d, err)
+	require.NoError(d, cmd.Start())
+
+	wait := sync.OnceValue(func() error {
+		defer c.ended.Store(true)
+		for lines := bufio.NewScanner(stdout); lines.Scan(); {
+			c.increments.Add(1)
+		}
+		return cmd.Wait()
+	})
+	go wait()
+	c.stop = func() error {
+		stdin.Close()
+		return wait()
+	}
+	d.Cleanup(func() { c.stop() })
+	return c
+}
+
+// await waits until the program has made n more increments.
+func (c *counter) await(d database, n int64) {
+	d.Helper()
+	goal := c.increments.Load() + n
+	testenv.Eventually(d, "increments by the old program", func() bool { return c.increments.Load() >= goal || c.ended.Load() })
+	c.requireRunning(d)
+}
+
+func (c *counter) requireRunning(d database) {
+	d.Helper()
+	require.False(d, c.ended.Load(), "the old program has exited: %s", &c.log)
+}

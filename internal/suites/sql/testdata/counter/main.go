@@ -1,0 +1,66 @@
+// This program increments the first invoice's total through a guard until its standard input ends,
+// and prints a line after each increment. TestMigrationAddsTheHolderBesideTheLastRelease builds it
+// from the last release, and passes the driver, the DSN and the kind of guard.
+//
+// It takes no lock, so only the guard protects the total. Its tokens are even.
+package main
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"io"
+	"log"
+	"os"
+	"time"
+
+	_ "github.com/go-sql-driver/mysql"
+	_ "github.com/lib/pq"
+	_ "github.com/mattn/go-sqlite3"
+
+	"github.com/quorumlock/quorumlock/redlock/fence"
+)
+
+func main() {
+	driver, dsn, kind := os.Args[1], os.Args[2], os.Args[3]
+	db, err := sql.Open(driver, dsn)
+	if err != nil {
+		log.Fatal(err)
+	}
+	increment := map[string]func(context.Context, *sql.DB, string, int64) error{
+		"row": incrementRow,
+	}[kind]
+
+	stop := make(chan struct{})
+	go func() {
+		io.Copy(io.Discard, os.Stdin)
+		close(stop)
+	}()
+	for {
+		select {
+		case <-stop:
+			return
+		case <-time.After(time.Millisecond):
+		}
+		err := increment(context.Background(), db, driver, time.Now().UnixMicro()&^1)
+		if err == nil {
+			fmt.Println("incremented")
+		} else if !errors.Is(err, fence.ErrStale) {
+			log.Fatal(err)
+		}
+	}
+}
+
+func incrementRow(ctx context.Context, db *sql.DB, driver string, token int64) error {
+	invoices := fence.SQL{Table: "invoice", Key: "id", Mark: "token", Columns: []string{"total"}}
+	get, set := invoices.Get, invoices.Set
+	if driver == "mysql" {
+		get, set = fence.MySQL(invoices).Get, fence.MySQL(invoices).Set
+	}
+	var total int
+	if err := get(ctx, db, 1, token, &total); err != nil {
+		return err
+	}
+	return set(ctx, db, 1, token, total+1)
+}
