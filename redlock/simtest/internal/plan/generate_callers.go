@@ -58,7 +58,7 @@ func (g *generator) addCaller(c CallerSpec, steady bool) {
 	c.Background = g.extra()
 	c.Reenters = g.extra()
 	// About half of the leaders return an error after losing their lock.
-	c.Fails = c.Call == CallLead && len(g.Callers)%2 == 0
+	c.Fails = (c.Call == CallLead || c.Call == CallDo) && len(g.Callers)%2 == 0
 	if !steady {
 		g.drawLimits(&c, client)
 	}

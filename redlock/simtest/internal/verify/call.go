@@ -119,7 +119,7 @@ func (r *run) do(c *call) {
 
 	ran := false
 	workEnded := plan.Never
-	var lost error
+	var lost, result error
 	r.recorder.begin(c)
 	err := use(r, c.process.Do)(ctx, c.names[0], func(ctx context.Context, l *redlock.Lock) error {
 		ran = true
@@ -127,18 +127,22 @@ func (r *run) do(c *call) {
 		h.ctx = ctx
 		r.work(c, h)
 		workEnded, lost = r.Now(), l.Err()
-		return nil
+		if lost != nil && c.Fails {
+			result = ctx.Err()
+		}
+		return result
 	}, r.options(c)...)
 
 	finishedLate := errors.Is(err, redlock.ErrFinishedLate)
 	if ran {
 		r.recorder.checkRelease(c, workEnded)
-		r.check(lossIsSignaled, lost == nil || finishedLate, c.names[0], "%v returns %v after: %v", c, err, lost)
+		r.check(lossIsSignaled, lost == nil || errors.Is(err, lost), c.names[0], "%v returns %v after: %v", c, err, lost)
 	}
 	notRunIsRight := errors.Is(err, redlock.ErrNotRun) == !ran
-	lateIsRight := finishedLate == (ran && err != nil)
+	lateIsRight := finishedLate == (ran && result == nil && err != nil)
 	r.check(lossIsSignaled, notRunIsRight && lateIsRight, c.names[0],
 		"%v returns %v; its function has run: %v", c, err, ran)
+	r.checkCanceled(ctx, c, err)
 	r.afterRelease(c, ran, err)
 }
 
@@ -147,14 +151,14 @@ func (r *run) lead(c *call) {
 	ctx := c.process.callContext()
 	waiting := true // until it is elected, and again after each loss
 	r.recorder.begin(c)
-	err := use(r, c.process.Lead)(ctx, c.names[0], func(_ context.Context, l *redlock.Lock) error {
+	err := use(r, c.process.Lead)(ctx, c.names[0], func(term context.Context, l *redlock.Lock) error {
 		r.work(c, r.handleOf(l, r.recorder.finish(c, nil, l)))
 		waiting = l.Err() != nil
 		if waiting {
 			r.recorder.begin(c)
 		}
 		if waiting && c.Fails {
-			return l.Err()
+			return errors.Join(term.Err(), l.Err())
 		}
 		return nil
 	}, r.options(c)...)
@@ -164,7 +168,14 @@ func (r *run) lead(c *call) {
 		mayGiveUp := ctx.Err() != nil || c.process.closed() || c.MaxWait != 0
 		r.check(leaderIsReplaced, mayGiveUp, c.names[0], "%v does not compete again after a loss: %v", c, err)
 	}
+	r.checkCanceled(ctx, c, err)
 	r.afterRelease(c, !waiting, err)
+}
+
+// checkCanceled checks that a caller cannot take a lost lock for the cancellation of its own context.
+func (r *run) checkCanceled(ctx context.Context, c *call, err error) {
+	falseCancel := len(c.grants) > 0 && errors.Is(err, context.Canceled) && ctx.Err() != context.Canceled
+	r.check(lossIsSignaled, !falseCancel, c.names[0], "%v was not canceled, but returns: %v", c, err)
 }
 
 // afterRelease records the return of a call that releases its own lock, such as Do.
