@@ -138,6 +138,9 @@ func (r *run) do(c *call) {
 		r.recorder.checkRelease(c, workEnded)
 		r.check(lossIsSignaled, lost == nil || errors.Is(err, lost), c.names[0], "%v returns %v after: %v", c, err, lost)
 	}
+	if ran && lost == nil {
+		r.recorder.checkLossAtRelease(c, err)
+	}
 	notRunIsRight := errors.Is(err, redlock.ErrNotRun) == !ran
 	lateIsRight := finishedLate == (ran && result == nil && err != nil)
 	r.check(lossIsSignaled, notRunIsRight && lateIsRight, c.names[0],

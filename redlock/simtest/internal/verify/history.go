@@ -37,6 +37,9 @@ type call struct {
 	requested    int           // see recorder.sequence
 	finished     time.Duration // when it failed or released its locks; plan.Never until then
 
+	releaseErr error         // the result of Do's release, unless it runs in the background
+	releasedAt time.Duration // when that result was known
+
 	granted, losses map[string]int // the calls of Trace.Granted and Trace.Lost, by name
 
 	missing   []string                 // the names that it does not have yet; it waits for the first

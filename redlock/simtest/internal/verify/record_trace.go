@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/simtest/internal/plan"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
@@ -32,6 +33,9 @@ func (r *recorder) checkingTrace(c *call) *redlock.Trace {
 		ExtendFailed: func(string, error) { r.noteExtendFailed(c.process) },
 	}
 
+	if c.Call == plan.CallDo && !c.Background {
+		trace.Released = func(_ string, _ time.Duration, err error) { c.releaseErr, c.releasedAt = err, r.Now() }
+	}
 	if c.Traced {
 		lost := func(name string, _ error) {
 			r.mu.Lock()
