@@ -92,6 +92,9 @@ func (g *generator) drawLimits(c *CallerSpec, client *ClientSpec) {
 
 	if !c.Shared && (g.extra() || g.Percent(10)) {
 		c.MinHold = random.OneOf(g, ttl/4, ttl, 2*ttl)
+		if c.MaxWait == 0 && len(g.Callers)%2 == 0 {
+			c.MaxWait = c.MinHold / 2 // the default
+		}
 	}
 	if g.Percent(30) {
 		c.AutoExtend = cmp.Or(c.AutoExtend, random.OneOf(g, noLimit, 2*ttl))
