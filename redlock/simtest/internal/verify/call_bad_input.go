@@ -30,8 +30,9 @@ func (r *run) passBadInput(c *call) {
 	_, statusErr := p.Status(r.ctx, badName, redlock.WithShared()) // not an option of Status
 	doErr := p.Do(r.ctx, badName, nil)
 	revokeErr := p.Revoke(r.ctx, []redlock.Holder{{}}) // not a holder from Status
+	_, quorumErr := p.TryAcquire(r.ctx, badName, redlock.WithQuorum(p.QuorumSize()-1))
 
-	for _, err := range []error{optionErr, nameErr, setErr, statusErr, doErr, revokeErr} {
+	for _, err := range []error{quorumErr, optionErr, nameErr, setErr, statusErr, doErr, revokeErr} {
 		closed := errors.Is(err, redlock.ErrClosed) && p.closed()
 		refused := isBadInput(err) || closed
 		r.check(badInput, refused && r.Now() == began, world.AllLocks,
