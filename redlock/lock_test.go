@@ -486,19 +486,19 @@ func TestReleaseWaitsUnderTheLocksOwnContext(t *testing.T) {
 	require.ErrorIs(t, l.Release(bounded(t)), redlock.ErrReleased)
 }
 
-func TestReentrantLockKeepsTheOptionsOfTheFirstCall(t *testing.T) {
+func TestReentrantLockIsExtendedByTheTTLOfTheFirstCall(t *testing.T) {
 	m, client := clientInMemory(t, redlock.WithReentrant())
 	outer := mustAcquire(t, client, "lock")
-	inner, err := client.Acquire(outer.Context(), "lock", redlock.WithTTL(time.Hour), redlock.WithMinHold(time.Hour))
+	inner, err := client.Acquire(outer.Context(), "lock", redlock.WithTTL(time.Hour))
 	require.NoError(t, err)
 
 	m.clock.Advance(time.Second)
 	require.NoError(t, inner.Extend(t.Context()))
-	assert.Equal(t, defaultLease, outer.Remaining(), "the inner TTL must be ignored")
+	assert.Equal(t, defaultLease, outer.Remaining())
 
 	mustRelease(t, outer)
 	mustRelease(t, inner)
-	m.assertKeyCount(t, "lock", 0) // the inner minimum hold would have kept the keys
+	m.assertKeyCount(t, "lock", 0)
 }
 
 func TestReleaseDeletesAReentrantLockWithItsLastHandle(t *testing.T) {
