@@ -134,17 +134,17 @@ func TestAcquireKeepsLocksApartThatShareACounter(t *testing.T) {
 	}
 }
 
+// An earlier release may hold a lock with such a name.
 func TestWaiterDoesNotOverwriteALockNamedLikeTheWaiterList(t *testing.T) {
 	c := startMasters(t, 1)
-	client := c.client()
-	namedLikeTheList := mustAcquire(t, client, "{lock}:wait")
-	l := mustAcquire(t, client, "lock")
+	c.set("{lock}:wait", goneHolder)
+	l := mustAcquire(t, c.client(), "lock")
 
 	_, err := c.client().Acquire(bounded(t), "lock", redlock.WithMaxWait(100*time.Millisecond))
 
 	require.ErrorIs(t, err, redlock.ErrHeld)
 	mustRelease(t, l)
-	mustRelease(t, namedLikeTheList) // fails if the waiter has changed its key
+	assert.Equal(t, goneHolder, c.direct[0].Get(bounded(t), "{lock}:wait").Val())
 }
 
 // A key lives for the TTL or the minimum hold, whichever is longer. The default timeout is a twentieth

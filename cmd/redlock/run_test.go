@@ -475,7 +475,7 @@ func TestRunReadsMastersFromAFileOrFlags(t *testing.T) {
 func TestRunAcceptsALockNameThatLooksLikeAQueueKey(t *testing.T) {
 	c := startMasters(t, 1)
 
-	got := execute(c.env(), "run", "--key", "{a}:wait", longTTL, "echo", "started")
+	got := execute(c.env(), "run", "--key", "a:wait", longTTL, "echo", "started")
 
 	got.assertExit(t, 0, "started")
 }
