@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/fence"
 	"github.com/quorumlock/quorumlock/redlock/gocronlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
@@ -41,6 +42,27 @@ func TestJobLockReturnsTheLockOfItsOwnJob(t *testing.T) {
 		// "main.unnamed" looks like the name that gocron gives to an unnamed job. The locker keeps such a lock
 		// open to other jobs for a while, so let its timer finish.
 		time.Sleep(time.Minute)
+	})
+}
+
+func TestJobLockGivesAGuardTheHolderOfEachRun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		holders := make(chan string, 2)
+		startJob(t, redlocktest.New(t), func(ctx context.Context) {
+			l, err := gocronlock.JobLock(ctx)
+			if !assert.NoError(t, err) {
+				return
+			}
+			ctx, cancel := l.Bind(ctx)
+			defer cancel()
+			holders <- fence.HolderFrom(ctx, l.Token())
+		})
+
+		first, second := <-holders, <-holders
+
+		assert.NotEmpty(t, first)
+		assert.NotEmpty(t, second)
+		assert.NotEqual(t, first, second)
 	})
 }
 
