@@ -46,15 +46,16 @@ import (
 // package fence.
 //
 // A job with a regular interval sticks to one scheduler, which holds a second lock named after the
-// job with the suffix ":turn". A [gocron.DurationJob] thus runs once per interval even if the
-// schedulers started at different times. If the job's interval differs from every, each scheduler
-// learns it from its first few ticks, and may also run the job on two of them. To avoid this, give
-// the job its own locker with [gocron.WithDistributedJobLocker]. The same applies with
-// [gocron.WithIntervalFromCompletion] and to runs that wait in gocron's queue.
+// job with the suffix ":turn", so no other job or lock may have that name. A [gocron.DurationJob]
+// thus runs once per interval even if the schedulers started at different times. If the job's
+// interval differs from every, each scheduler learns it from its first few ticks, and may also run
+// the job on two of them. To avoid this, give the job its own locker with
+// [gocron.WithDistributedJobLocker]. The same applies with [gocron.WithIntervalFromCompletion] and
+// to runs that wait in gocron's queue.
 //
-// Call NewLocker just before you start the scheduler. If Start follows it by more than an eighth of
-// every, or 7.5 s if that is less, each scheduler performs its own first run of a DurationJob. The
-// same happens to a job that is added that late.
+// Until a scheduler has had a tick of a job, the locker cannot tell RunNow from the first tick after
+// a late Start. Once the locker is older than every, it therefore skips such a call if another
+// scheduler has the job and may have started it within twice that time.
 //
 // A job that finishes just before another is due can cancel that job's minimum hold, which lets its
 // run repeat, so give each job its own locker, or use StartElector under WithLimitConcurrentJobs.
@@ -122,7 +123,7 @@ func (l *locker) Lock(ctx context.Context, job string) (gocron.Lock, error) {
 // holds it.
 func (l *locker) lock(ctx context.Context, job string, due time.Time) (jobLock, error) {
 	t, delay := l.turnOf(ctx, job), time.Since(due)
-	if needsTurn := t.recordTick(due); needsTurn {
+	if needsTurn, lateFirst := t.recordTick(due); needsTurn || lateFirst && t.mayHaveRunRecently(ctx) {
 		if err := t.await(ctx, due); err != nil {
 			return nil, err
 		}
