@@ -105,6 +105,10 @@ type locker struct {
 
 // Lock acquires the lock for one run of job and makes it available to JobLock.
 func (l *locker) Lock(ctx context.Context, job string) (gocron.Lock, error) {
+	if err := l.checkName(job); err != nil {
+		logFault(ctx, err)
+		return nil, err
+	}
 	acquire, due := l.lock, l.queue.earliestDue()
 	if functionName.MatchString(job) {
 		acquire = l.lockShared
