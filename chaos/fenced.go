@@ -3,6 +3,7 @@ package chaos
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 
 	"github.com/quorumlock/quorumlock/redlock"
@@ -11,20 +12,12 @@ import (
 
 // A FencedValue is a number protected by a guard from package fence, such as a [fence.Value].
 type FencedValue interface {
-	Read(token redlock.Token) (int, error)
-	Write(token redlock.Token, value int) error
+	Read(ctx context.Context, token redlock.Token) (int, error)
+	Write(ctx context.Context, token redlock.Token, value int) error
 }
 
-// A fencedMemory is an integer protected by a [fence.Value].
-type fencedMemory struct{ guard *fence.Value[int] }
-
-func (f fencedMemory) Read(token redlock.Token) (int, error) {
-	return f.guard.Read(context.Background(), token)
-}
-
-func (f fencedMemory) Write(token redlock.Token, value int) error {
-	return f.guard.Write(context.Background(), token, value)
-}
+// errSameToken marks the refusal of a token that is not smaller than the largest, but equal to it.
+var errSameToken = errors.New("another holder has already used")
 
 // The range of tokens that package fence accepts.
 const minToken, maxToken redlock.Token = 1, 1<<53 - 1
@@ -48,26 +41,26 @@ func NewFenced(guard Guard, value FencedValue) Store {
 	return &fenced{guard: guard, value: value, lastWrite: minToken}
 }
 
-func (f *fenced) Read(token redlock.Token) (Snapshot, error) {
+func (f *fenced) Read(ctx context.Context, token redlock.Token) (Snapshot, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	sent := f.inRange(token)
 	if f.guard == GuardWrites {
-		// Package fence checks every read, so use a token that passes and changes nothing.
-		sent = f.lastWrite
+		// Package fence checks every read, so use a bare token that passes and changes nothing.
+		ctx, sent = context.Background(), f.lastWrite
 	}
-	value, err := f.value.Read(sent)
+	value, err := f.value.Read(ctx, sent)
 	if err != nil {
 		return Snapshot{}, f.storeError(token, err)
 	}
 	return Snapshot{Value: value, Version: f.version}, nil
 }
 
-func (f *fenced) Write(token redlock.Token, _ Snapshot, value int) error {
+func (f *fenced) Write(ctx context.Context, token redlock.Token, _ Snapshot, value int) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	sent := f.inRange(token)
-	if err := f.value.Write(sent, value); err != nil {
+	if err := f.value.Write(ctx, sent, value); err != nil {
 		return f.storeError(token, err)
 	}
 	f.version++
@@ -90,8 +83,11 @@ func (f *fenced) inRange(token redlock.Token) redlock.Token {
 // storeError converts a refusal from package fence to a Store error that shows the original tokens.
 func (f *fenced) storeError(token redlock.Token, err error) error {
 	var stale *fence.StaleError
-	if errors.As(err, &stale) {
-		return StaleError(f.guard, token, Snapshot{}, stale.Seen-f.offset, 0)
+	switch {
+	case !errors.As(err, &stale):
+		return err
+	case stale.Seen == stale.Token:
+		return fmt.Errorf("%w fencing token: %w %d", ErrStale, errSameToken, token)
 	}
-	return err
+	return StaleError(f.guard, token, Snapshot{}, stale.Seen-f.offset, 0)
 }

@@ -17,13 +17,13 @@ func TestFencedStoreLetsPackageFenceDecide(t *testing.T) {
 	const staleToken, currentToken = 33, 34
 	const staleValue, currentValue = 8, 7
 	value := fence.NewValue(0)
-	store := NewFenced(GuardReadsWrites, fencedMemory{value})
+	store := NewFenced(GuardReadsWrites, value)
 	require.NoError(t, value.Write(t.Context(), currentToken, currentValue)) // bypasses the store
 
-	err := store.Write(staleToken, Snapshot{}, staleValue)
+	err := store.Write(t.Context(), staleToken, Snapshot{}, staleValue)
 	assert.ErrorIs(t, err, ErrStale)
 
-	found, err := store.Read(currentToken)
+	found, err := store.Read(t.Context(), currentToken)
 	require.NoError(t, err)
 	assert.Equal(t, currentValue, found.Value)
 }
@@ -36,11 +36,11 @@ func TestFencedStoreOrdersTheTokensOfOtherLocks(t *testing.T) {
 		for _, token := range tokens {
 			t.Run(fmt.Sprintf("%s/%d", guard, token), func(t *testing.T) {
 				store := NewMemory(guard, 0)
-				require.NoError(t, store.Write(token, Snapshot{}, 1), "the first token")
-				require.NoError(t, store.Write(token, Snapshot{}, 1), "the same token")
-				require.NoError(t, store.Write(token+1, Snapshot{}, 1), "a larger token")
+				require.NoError(t, store.Write(t.Context(), token, Snapshot{}, 1), "the first token")
+				require.NoError(t, store.Write(t.Context(), token, Snapshot{}, 1), "the same token")
+				require.NoError(t, store.Write(t.Context(), token+1, Snapshot{}, 1), "a larger token")
 
-				err := store.Write(token, Snapshot{}, 2)
+				err := store.Write(t.Context(), token, Snapshot{}, 2)
 
 				assert.EqualError(t, err, fmt.Sprintf("stale fencing token: %d is smaller than %d", token, token+1))
 			})

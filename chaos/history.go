@@ -83,6 +83,8 @@ type Event struct {
 	Lost bool `json:"lost,omitempty"`
 	// Wrote: whether the resource had already seen a larger token.
 	Stale bool `json:"stale,omitempty"`
+	// Refused: whether the token was not too small, but another holder had already used it.
+	SameToken bool `json:"same_token,omitempty"`
 	// Acquired: when the client expects the lease to expire, on the observer's clock; 0 if never.
 	// Checked, Said: the same, if the lease may have been extended.
 	Until time.Duration `json:"until_ns,omitempty"`

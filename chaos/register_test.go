@@ -1,22 +1,26 @@
 package chaos
 
 import (
+	"context"
 	"errors"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorumlock/quorumlock/internal/lockctx"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // An op is one client's operation on a register. A write increments the value that the client read last.
 type op struct {
-	client      string
-	kind        Kind // Read or Wrote
-	token       redlock.Token
-	wantRefused bool
-	wantLost    bool // the write overwrites a value that the client has not read
+	client        string
+	kind          Kind // Read or Wrote
+	token         redlock.Token
+	hasHolder     bool // otherwise the token is bare
+	wantRefused   bool
+	wantSameToken bool // the reason for the refusal
+	wantLost      bool // the write overwrites a value that the client has not read
 }
 
 // An opRunner applies ops to a register.
@@ -27,12 +31,16 @@ type opRunner struct {
 }
 
 func (r *opRunner) apply(o op) (err error) {
+	caller := Caller{Client: o.client, Token: o.token}
+	if o.hasHolder {
+		caller.Holder = lockctx.NewHolder(o.token, o.client)
+	}
 	if o.kind == Read {
-		r.lastRead[o.client], err = r.register.Read(o.client, o.token)
+		r.lastRead[o.client], err = r.register.Read(caller)
 		return err
 	}
 	base := r.lastRead[o.client]
-	written, err := r.register.Write(o.client, o.token, base, base.Value+1)
+	written, err := r.register.Write(caller, base, base.Value+1)
 	if err == nil {
 		r.lastWritten = written.Value
 	}
@@ -139,7 +147,28 @@ func TestRegisterAppliesEachGuard(t *testing.T) {
 			wantValue: 2,
 		},
 		{
-			name:  "a repeated token loses an update",
+			name:  "the second holder of a token is refused",
+			guard: GuardReadsWrites,
+			ops: []op{
+				{client: "1", kind: Read, token: 1, hasHolder: true},
+				{client: "2", kind: Read, token: 1, hasHolder: true, wantRefused: true, wantSameToken: true},
+				{client: "2", kind: Wrote, token: 1, hasHolder: true, wantRefused: true, wantSameToken: true},
+				{client: "1", kind: Wrote, token: 1, hasHolder: true},
+			},
+			wantValue: 1,
+		},
+		{
+			name:  "a guard of writes lets the second holder of a token read",
+			guard: GuardWrites,
+			ops: []op{
+				{client: "1", kind: Wrote, token: 1, hasHolder: true},
+				{client: "2", kind: Read, token: 1, hasHolder: true},
+				{client: "2", kind: Wrote, token: 1, hasHolder: true, wantRefused: true, wantSameToken: true},
+			},
+			wantValue: 1,
+		},
+		{
+			name:  "a repeated bare token loses an update",
 			guard: GuardReadsWrites,
 			ops: []op{
 				{client: "1", kind: Read, token: 1},
@@ -168,6 +197,7 @@ func TestRegisterAppliesEachGuard(t *testing.T) {
 					assert.Equal(t, o.kind, events[i].Kind, "operation %d", i)
 				}
 				assert.Equal(t, o.wantLost, events[i].Lost, "operation %d", i)
+				assert.Equal(t, o.wantSameToken, events[i].SameToken, "operation %d", i)
 			}
 			assert.Equal(t, tt.wantValue, runner.lastWritten)
 		})
@@ -179,17 +209,20 @@ type brokenStore struct{}
 
 var errBroken = errors.New("the disk is full")
 
-func (brokenStore) Read(redlock.Token) (Snapshot, error)     { return Snapshot{}, errBroken }
-func (brokenStore) Write(redlock.Token, Snapshot, int) error { return errBroken }
+func (brokenStore) Read(context.Context, redlock.Token) (Snapshot, error) {
+	return Snapshot{}, errBroken
+}
+func (brokenStore) Write(context.Context, redlock.Token, Snapshot, int) error { return errBroken }
 
 // A failure of the store must not be mistaken for a refusal by the guard.
 func TestRegisterReturnsErrorsOfItsStore(t *testing.T) {
 	var events History
 	register := NewRegister(brokenStore{}, func(e Event) { events = append(events, e) })
 
-	const client, token, value = "1", 1, 1
-	_, readErr := register.Read(client, token)
-	_, writeErr := register.Write(client, token, Snapshot{}, value)
+	const value = 1
+	caller := Caller{Client: "1", Token: 1}
+	_, readErr := register.Read(caller)
+	_, writeErr := register.Write(caller, Snapshot{}, value)
 
 	assert.ErrorIs(t, readErr, errBroken)
 	assert.NotErrorIs(t, readErr, ErrStale)

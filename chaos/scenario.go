@@ -34,6 +34,13 @@ type Scenario struct {
 	// gives a master a replica. With real servers, not every machine supports these.
 	StepsMasterClock, NeedsReplica bool
 
+	// RepeatsToken indicates that the script combines a wrong clock with data loss, so that two
+	// grants get the same token; see [Scheme.MayRepeatTokens].
+	RepeatsToken bool
+
+	// BareTokens makes the clients send their tokens without a holder; see [HolderOf].
+	BareTokens bool
+
 	// MinServers is the minimum number of servers that the lock must use. Zero means any number.
 	MinServers int
 
@@ -61,6 +68,11 @@ type Scenario struct {
 
 // Load returns the scenario's workload, or [Counter] if none is set.
 func (s Scenario) Load() Workload { return cmp.Or(s.Workload, Counter) }
+
+// MayRepeatTokens reports whether a run with scheme and guard can hold although a token repeats.
+func (s Scenario) MayRepeatTokens(scheme Scheme, guard Guard) bool {
+	return s.RepeatsToken && !s.BareTokens && scheme.MayRepeatTokens(guard)
+}
 
 // Guards returns the guards to run the scenario with for the given scheme.
 func (s Scenario) Guards(scheme string) []Guard {

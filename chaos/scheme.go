@@ -46,6 +46,9 @@ type Scheme struct {
 	// SeveralHolders indicates that the lock is a semaphore or admits readers; see [Share].
 	SeveralHolders bool
 
+	// HasHolders indicates that every grant has a holder; see [HolderOf].
+	HasHolders bool
+
 	// Validity returns how long a holder may rely on a lease with the given TTL, measured from
 	// before the request was sent. It is nil if the scheme makes no such guarantee.
 	Validity func(ttl time.Duration) time.Duration
@@ -60,6 +63,14 @@ const MaxMasters = 7
 
 // Quorum returns the number of masters that must grant the lock.
 func (s Scheme) Quorum() int { return cmp.Or(s.FixedQuorum, quorum.Majority(s.Masters)) }
+
+// MayRepeatTokens reports whether a repeated or smaller token is acceptable after a wrong clock and
+// data loss on one master. That requires a guard that protects the data whatever the tokens are,
+// which [GuardReadsWrites] does if the clients send holders. And a lock whose quorums share a second
+// master must keep its tokens in order even then.
+func (s Scheme) MayRepeatTokens(guard Guard) bool {
+	return s.HasHolders && guard == GuardReadsWrites && 2*s.Quorum()-s.Masters == 1
+}
 
 // Resizable reports whether the scheme works with any number of masters. A single-master lock does
 // not, because it would ignore the others, and neither does a lock with a fixed quorum.
@@ -157,4 +168,13 @@ type Hold interface {
 	Remaining() time.Duration
 	Extend(ctx context.Context) error
 	Release(ctx context.Context) error
+}
+
+// HolderOf returns the string by which a guard tells apart two grants with the same token, or "" if
+// hold has only a bare token. This project's lock reports it through a Holder method on the hold.
+func HolderOf(hold Hold) string {
+	if h, ok := hold.(interface{ Holder() string }); ok {
+		return h.Holder()
+	}
+	return ""
 }

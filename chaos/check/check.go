@@ -9,7 +9,8 @@
 //   - The resource accepts a write with a stale token, and has either no guard or one that relies
 //     on token order.
 //   - The resource has no guard, and more clients are in the critical section than the lock allows.
-//   - The lock's tokens repeat or decrease, and the guard relies on them.
+//   - The lock's tokens repeat or decrease, and the guard relies on them; see
+//     Criteria.TokensMayRepeat.
 //   - A client waits fifty leases without getting the lock, or exceeds a bound set by [Progress].
 //   - A dead client's lock keeps other clients waiting for longer than the [Criteria] allow.
 //   - A client receives a grant that has already expired, or one that a correct lock must refuse.
@@ -52,6 +53,11 @@ type Criteria struct {
 
 	// Unfinished indicates that the run was cut short. Such a run can break, but it cannot hold.
 	Unfinished bool
+
+	// TokensMayRepeat indicates that the run's faults exceed what the lock's tokens are guaranteed to
+	// survive, and that the guard must protect the data anyway. A repeated or smaller token is then
+	// still counted, but only corruption breaks the run.
+	TokensMayRepeat bool
 
 	// Lease is how long a dead client's lock may keep other clients waiting, measured as described
 	// for [LongestUnheld]. Zero means no limit.
@@ -97,7 +103,7 @@ func Judge(h chaos.History, c Criteria) Verdict {
 		v.Mistakes > 0,
 		v.Stall != "",
 		c.Guard == chaos.NoGuard && v.Overlaps > 0,
-		c.Guard.UsesTokens() && v.TokenFaults > 0:
+		c.Guard.UsesTokens() && v.TokenFaults > 0 && !c.TokensMayRepeat:
 		v.Outcome = chaos.Breaks
 	case c.Unfinished:
 		v.Outcome = chaos.Inconclusive

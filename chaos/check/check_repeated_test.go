@@ -39,9 +39,9 @@ func drawHistory(t *rapid.T) (history chaos.History, initial int) {
 		client := rapid.SampledFrom([]string{"1", "2", "3"}).Draw(t, "client")
 		base, hasRead := lastSeen[client]
 		if !hasRead || rapid.Bool().Draw(t, "read") {
-			lastSeen[client], _ = register.Read(client, noToken)
+			lastSeen[client], _ = register.Read(chaos.Caller{Client: client, Token: noToken})
 		} else if next, more := workload.Next(base.Value); more {
-			lastSeen[client], _ = register.Write(client, noToken, base, next)
+			lastSeen[client], _ = register.Write(chaos.Caller{Client: client, Token: noToken}, base, next)
 		}
 	}
 	return history, initial

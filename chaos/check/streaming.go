@@ -15,7 +15,7 @@ type StreamingVerdict struct {
 	Reads        int // accepted reads
 	Writes       int // accepted writes
 	RefusedReads int
-	Shared       int // accepted reads that reused an earlier grant's token
+	Shared       int // accepted reads and refusals that reused another grant's token
 
 	largest redlock.Token // largest token of any accepted read
 	highest int           // highest value written
@@ -38,6 +38,7 @@ func (v *StreamingVerdict) Add(e chaos.Event, guard chaos.Guard) {
 		v.highest = max(v.highest, e.Value)
 	case chaos.Refused:
 		v.RefusedReads += btoi(e.Op == chaos.Read)
+		v.Shared += btoi(e.SameToken) // the data is intact, but the lock repeated a token
 	}
 }
 

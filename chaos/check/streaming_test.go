@@ -55,12 +55,12 @@ func drawIncrements(t *rapid.T, guard chaos.Guard) (history chaos.History) {
 	for i := range rapid.IntRange(1, 30).Draw(t, "operations") {
 		client := rapid.SampledFrom([]string{"1", "2", "3"}).Draw(t, "client")
 		if inc, hasRead := pending[client]; hasRead {
-			register.Write(client, inc.token, inc.base, inc.base.Value+1) // the history records any refusal
+			register.Write(chaos.Caller{Client: client, Token: inc.token}, inc.base, inc.base.Value+1) // the history records any refusal
 			delete(pending, client)
 			continue
 		}
 		token := redlock.Token(i + 1)
-		base, err := register.Read(client, token)
+		base, err := register.Read(chaos.Caller{Client: client, Token: token})
 		if err == nil {
 			pending[client] = increment{token: token, base: base}
 		}
@@ -135,4 +135,14 @@ func TestStreamingVerdictCountsOperations(t *testing.T) {
 	assert.Equal(t, 1, verdict.Writes)
 	assert.Equal(t, 2, verdict.RefusedReads)
 	assert.Equal(t, redlock.Token(8), verdict.Largest(), "a refused token must not count")
+}
+
+// The guard protects the data, but a soak must still fail a lock that repeats a token.
+func TestStreamingVerdictCountsARefusedSecondHolderAsDamage(t *testing.T) {
+	var v StreamingVerdict
+
+	v.Add(chaos.Event{Actor: "1", Kind: chaos.Read, Token: 7}, chaos.GuardReadsWrites)
+	v.Add(chaos.Event{Actor: "2", Kind: chaos.Refused, Op: chaos.Read, Token: 7, SameToken: true}, chaos.GuardReadsWrites)
+
+	assert.Equal(t, 1, v.Damage())
 }

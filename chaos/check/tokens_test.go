@@ -238,3 +238,12 @@ func TestJudgeComparesTokensOnlyWithinASlotAndLetsReadersShareOne(t *testing.T) 
 		})
 	}
 }
+
+func TestFalseRejectionsSparesOnlyTheSecondHolderOfAToken(t *testing.T) {
+	refused := func(client string) chaos.History {
+		return chaos.History{{Actor: "1", Kind: chaos.Read, Token: 7}, {Actor: client, Kind: chaos.Refused, Token: 7}}
+	}
+
+	assert.Equal(t, 1, FalseRejections(refused("1")))
+	assert.Zero(t, FalseRejections(refused("2")))
+}

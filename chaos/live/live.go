@@ -87,7 +87,11 @@ func Play(ctx context.Context, r Run) (result Result, err error) {
 		record.Record(note)
 		result.History = append(result.History, note)
 	}
-	result.Verdict = check.Judge(result.History, check.Criteria{Guard: r.Guard, Reached: result.Err == nil})
+	result.Verdict = check.Judge(result.History, check.Criteria{
+		Guard:           r.Guard,
+		Reached:         result.Err == nil,
+		TokensMayRepeat: r.Scenario.MayRepeatTokens(r.Scheme, r.Guard),
+	})
 	if result.Err != nil && !isFinal(result.Err) && r.provesViolation(result) {
 		addNote("a step failed after the violation: " + result.Err.Error())
 		result.Verdict.Outcome = chaos.Breaks

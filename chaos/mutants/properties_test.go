@@ -27,6 +27,7 @@ func TestPropertiesFailForAWrongLock(t *testing.T) {
 		leases       = "TestExclusionHoldsWhileALeaseIsValid"
 		withFencing  = "TestExclusionHoldsWithFencing"
 		oneFaulty    = "TestExclusionSurvivesOneFaultyMasterOfFive"
+		insideCalls  = "TestExclusionHoldsWithFencingUnderFaultsInsideCalls"
 		withoutGuard = "TestExclusionHoldsWithinRedlocksAssumptions"
 
 		// Parts of their failure messages.
@@ -63,7 +64,8 @@ func TestPropertiesFailForAWrongLock(t *testing.T) {
 		{mutant: "guard-backwards", property: withFencing, wantRule: "may refuse", maxSentences: 2},
 		{mutant: "set-without-nx", property: oneFaulty, wantRule: oneHolder, maxSentences: 3},
 
-		// This property prints a history instead of a story.
+		// These properties print a history instead of a story.
+		{mutant: ignoresHolder.Name, property: insideCalls, wantRule: "lose an update"},
 		{mutant: "half-a-quorum", property: withoutGuard, wantRule: oneHolder},
 		{mutant: "doubled-lease", property: withoutGuard, wantRule: oneHolder},
 		{mutant: "no-drift", property: withoutGuard, wantRule: overlongLease},
@@ -99,9 +101,9 @@ func TestPropertiesFailForAWrongLock(t *testing.T) {
 		t.Run(tt.mutant+" in "+tt.property, func(t *testing.T) {
 			t.Parallel()
 			cmd := exec.CommandContext(t.Context(), binary, "-test.run", "^"+tt.property+"$")
-			// For this property, shrinking is slow and never changes the rule, so turn it off. The others shrink
+			// For these properties, shrinking is slow and never changes the rule, so turn it off. The others shrink
 			// as they do for a user, because that can change the rule and the story.
-			if tt.property == withoutGuard {
+			if tt.property == withoutGuard || tt.property == insideCalls {
 				cmd.Args = append(cmd.Args, "-rapid.shrinktime", "0")
 			}
 			cmd.Env = append(os.Environ(), "MUTANT="+tt.mutant)
@@ -133,6 +135,13 @@ var (
 	}
 )
 
+// ignoresHolder is a guard that accepts a token from every holder.
+var ignoresHolder = mutants.Mutant{
+	Name:    "guard-ignores-holder",
+	Package: "redlock/fence",
+	Patch:   "- heldByAnother(a.token, g.holder, holder)\n+ heldByAnother(a.token, holder, holder)",
+}
+
 // sometimesSource is the source of an extra file in package redlock, for a bug that may not repeat when a
 // case is run again. The seed is fixed so that the test has the same result every time.
 const sometimesSource = `package redlock
@@ -153,7 +162,7 @@ func Sometimes(wrong, right int) int {
 func buildProperties(t *testing.T) string {
 	t.Helper()
 	const harness = root + "/chaos"
-	overlay, err := mutants.ApplySwitched(root, append(mutants.All(), twoVotes, intermittent)...)
+	overlay, err := mutants.ApplySwitched(root, append(mutants.All(), twoVotes, intermittent, ignoresHolder)...)
 	require.NoError(t, err)
 	overlay[root+"/redlock/sometimes.go"] = sometimesSource
 	overlay[harness+"/mutant_test.go"] = activationFile("chaos_test")

@@ -46,7 +46,7 @@ type Row struct {
 type Cell struct {
 	Fault      string  `json:"fault"`
 	TwoHolders Chance  `json:"two_holders"` // per lock name; High is the formula's result times Tolerance
-	Damage     Chance  `json:"damage"`      // lost update despite fencing; no formula gives Value, so read High
+	Damage     Chance  `json:"damage"`      // lost update despite fencing; 0, except in a stored table for bare tokens
 	DoubleRuns float64 `json:"double_runs"` // expected total across all lock names
 }
 
@@ -78,7 +78,7 @@ type Wait struct {
 // Incidents holds the expected number of incidents caused by a year's faults.
 type Incidents struct {
 	Unguarded Estimate `json:"unguarded"` // two simultaneous holders
-	Guarded   Estimate `json:"guarded"`   // lost updates despite fencing token checks
+	Guarded   Estimate `json:"guarded"`   // lost updates despite fencing; see Cell.Damage
 	Runs      int      `json:"runs"`
 }
 
@@ -140,7 +140,7 @@ func Compute(n Numbers) Table {
 			r.Cells = append(r.Cells, Cell{
 				Fault:      f.String(),
 				TwoHolders: risk.twoHolders(),
-				Damage:     n.damage(r, f),
+				Damage:     Chance{Basis: Guarantee},
 				DoubleRuns: float64(n.Names) * risk.DoubleRuns,
 			})
 		}
@@ -162,7 +162,6 @@ func (n Numbers) incidents(r Row) (year Incidents) {
 	for _, f := range n.yearlyFaults() {
 		times := n.PerYear[f] * f.targets(n, r) * float64(n.Names)
 		year.Unguarded = year.Unguarded.plus(n.Risk(r, f).twoHolders().Estimate, times)
-		year.Guarded = year.Guarded.plus(n.damage(r, f).Estimate, times)
 	}
 	return year
 }

@@ -102,7 +102,7 @@ func (n Numbers) simulate(ctx context.Context, r Row, f Fault, size size) (Check
 	var runner sim.Runner
 	defer runner.Close()
 	var broken, doubled []tally
-	damaged := false
+	lostUpdate, sameToken := false, false
 	for _, s := range n.strata(r, f) {
 		t := tally{weight: s.weight}
 		doubleRuns := 0
@@ -118,7 +118,7 @@ func (n Numbers) simulate(ctx context.Context, r Row, f Fault, size size) (Check
 			}
 			events += o.Events + setupEvents
 			doubleRuns += o.DoubleRuns
-			damaged = damaged || o.LostUpdate
+			lostUpdate, sameToken = lostUpdate || o.LostUpdate, sameToken || o.SameToken
 			t.events += min(o.DoubleRuns, 1)
 		}
 		broken = append(broken, t)
@@ -139,7 +139,7 @@ func (n Numbers) simulate(ctx context.Context, r Row, f Fault, size size) (Check
 		High:  min(c.TwoHolders.High, 1),
 	}
 	c.Agrees = c.Risk.Allows(sumOf(rareMiss, doubled...).Estimate) &&
-		!(damaged && n.damage(r, f).Basis == Guarantee)
+		!lostUpdate && !(sameToken && n.keepsTokensApart(r, f))
 	return c, nil
 }
 

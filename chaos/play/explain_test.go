@@ -37,8 +37,8 @@ func TestStoriesHaveTheVerdictOfTheirCells(t *testing.T) {
 	})
 }
 
-// Two valid leases require a faulty master that is the only one in both quorums. Fencing loses an
-// update only after both a wrong clock and data loss.
+// Two valid leases require a faulty master that is the only one in both quorums. Fencing loses no
+// update.
 func TestStoriesKeepTheGuarantees(t *testing.T) {
 	forEachCell(t, func(t *testing.T, _ overview.Row, r *Run) {
 		faultyMaster := r.hasFault(chaos.FaultClock) || r.hasFault(chaos.FaultKill)
@@ -50,10 +50,7 @@ func TestStoriesKeepTheGuarantees(t *testing.T) {
 		}
 
 		fencingFailed := r.Plan.Guard == chaos.GuardReadsWrites && r.lostAnUpdate()
-		if fencingFailed {
-			assert.True(t, r.hasFault(chaos.FaultClock), "fencing lost an update without a wrong clock:\n%s", r.Story)
-			assert.True(t, r.hasFault(chaos.FaultKill), "fencing lost an update without data loss:\n%s", r.Story)
-		}
+		assert.False(t, fencingFailed, "fencing lost an update:\n%s", r.Story)
 	})
 }
 
@@ -85,6 +82,7 @@ func TestStoriesExplainOnlyWhatHappens(t *testing.T) {
 			{pattern: "gets? a majority|2 gets the", isTrue: r.hadTwoHolders()},
 			{pattern: "falls short|not take|No client", isTrue: r.hasKind(chaos.Denied) && !r.hadTwoHolders()},
 			{pattern: "do not help", isTrue: r.hadTwoHolders()},
+			{pattern: "used it first", isTrue: r.has(func(e Event) bool { return e.SameToken && e.Actor == "2" })},
 			{pattern: "refuses client 1", isTrue: refusedClient1},
 		}
 		for _, statement := range statements {
@@ -119,6 +117,7 @@ func TestStoriesThatHoldWarnIfTheSearchFindsCorruption(t *testing.T) {
 		"crash-no-persistence":       "master-amnesia",
 		"crash-alone":                "master-amnesia",
 		"failover-after-wrong-clock": "lost-memory-and-clock",
+		"bare-token":                 "bare-token",
 		overview.ServerDown:          "master-hang",
 	}
 

@@ -119,8 +119,8 @@ func (r *Run) explainVerdict(scheme chaos.Scheme, v check.Verdict) string {
 		return lock + bad + "client " + lost.Actor + " overwrote a value it never read, so an update was lost."
 	case v.Corruptions > 0:
 		return lock + bad + "the database accepted a write from client " + stale.Actor + " with a stale token."
-	case v.TokenFaults > 0 && r.Plan.Guard.UsesTokens():
-		return "A later holder did not get a larger token, so the guard cannot tell the old holder from the new one."
+	case v.Outcome == chaos.Breaks && v.TokenFaults > 0 && r.Plan.Guard.UsesTokens():
+		return "A later holder did not get a larger token, so the guard cannot tell which holder is the newer one."
 	case v.Outcome == chaos.Breaks && (v.Repeated > 0 || len(v.LockFailures()) > 0):
 		return "The lock failed: " + strings.Join(v.Summary(), ", ") + "."
 	case v.Refusals > 0:

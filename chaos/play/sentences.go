@@ -111,6 +111,9 @@ func (r *Run) narrateRefusal(e Event) string {
 		op = "read"
 	}
 	text := fmt.Sprintf("The database refuses the %s from client %s", op, e.Actor)
+	if e.SameToken {
+		return fmt.Sprintf("%s, because another holder has already used token %d.", text, e.Token)
+	}
 	if r.Plan.Guard.UsesTokens() {
 		return fmt.Sprintf("%s, because it has seen a token larger than %d.", text, e.Token)
 	}

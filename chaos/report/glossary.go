@@ -28,7 +28,7 @@ const (
 var guardAbout = map[chaos.Guard]string{
 	chaos.NoGuard:          "the resource checks nothing",
 	chaos.GuardWrites:      "the resource refuses a write if it has seen a write with a larger token",
-	chaos.GuardReadsWrites: "the resource refuses a read or write if it has seen a larger token",
+	chaos.GuardReadsWrites: "the resource refuses a read or write if it has seen a larger token, or the same token from another holder",
 	chaos.GuardCAS:         "the resource refuses a write that is based on an old version, and ignores tokens",
 	chaos.GuardMark:        "the resource accepts writes only from the most recent reader",
 }

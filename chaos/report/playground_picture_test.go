@@ -74,7 +74,11 @@ var decidedRuns = []struct {
 	},
 	{
 		name: "a wrong clock, then data loss", address: "#play=failover-after-wrong-clock,redlock,reads+writes",
-		want: []string{"clock 400 s ahead", "fails over", "key and token are lost", "token 2 again", "an equal token"},
+		want: []string{"clock 400 s ahead", "fails over", "key and token are lost", "token 2 again", "another holder has used token 2"},
+	},
+	{
+		name: "a bare token", address: "#play=bare-token,redlock,reads+writes",
+		want: []string{"token 2 again", "an equal token"}, not: []string{"another holder"},
 	},
 	{
 		name: "an outage", address: "#play=server-down,redlock-one,no-guard",

@@ -67,6 +67,9 @@ func (l *labeler) observe(e chaos.Event) []label {
 		l.written[e.Slot] = e
 		return labels
 	case chaos.Refused:
+		if e.SameToken {
+			return []label{{"refused", "refused: another holder has used token " + l.token(e.Token)}}
+		}
 		if largest := l.largest[e.Slot]; l.guard.UsesTokens() && 0 < e.Token && e.Token < largest {
 			return []label{{"refused", fmt.Sprintf("refused: token %s is smaller than %s", l.token(e.Token), l.token(largest))}}
 		}

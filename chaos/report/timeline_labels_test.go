@@ -63,8 +63,9 @@ func TestTimelineLabelsWhatDecidesARun(t *testing.T) {
 		{scenario: "crash-no-persistence", want: []string{"killed", "restarts empty, without the lock's key", refusal}},
 		{scenario: "failover-after-wrong-clock", want: []string{
 			"clock jumps +6m40s", "clock jumps -6m40s", "fails over to its replica: the lock's key is lost",
-			"two holders, same token", "accepted: same token",
+			"two holders, same token", "refused: another holder has used token #2",
 		}},
+		{scenario: "bare-token", want: []string{"two holders, same token", "accepted: same token"}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.scenario, func(t *testing.T) {

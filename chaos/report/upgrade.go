@@ -2,14 +2,18 @@ package report
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/stored"
+	"github.com/quorumlock/quorumlock/chaos/schemes"
+	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
 // This file converts stored results that have the names of package stored or the verdict
-// "unreached", or that record a plan, a resource or a refused operation only as free text.
+// "unreached", or that record a plan, a resource or a refused operation only as free text. It also
+// recognizes results whose clients sent no holders.
 
 func (k *Key) upgrade() {
 	k.Scheme = stored.Scheme(k.Scheme)
@@ -42,6 +46,41 @@ func (c *Cell) upgrade() {
 	}
 	if _, place, _ := strings.Cut(c.Replay, " RESOURCE="); place == "redis" || place == "postgres" {
 		c.Resource = place
+	}
+	if plan, err := sim.ParsePlan(c.Plan); err == nil && c.predatesHolders() {
+		plan.Bare = true // otherwise the replay would not show the break
+		c.Plan, c.Replay = plan.String(), strings.Replace(c.Replay, c.Plan, plan.String(), 1)
+	}
+}
+
+// The simulated fault and the scenario that, like wrongClockThenLoss, combine a wrong clock with
+// data loss, and the fault and scenario that do so with bare tokens.
+const lostMemoryAndClock, crashAfterWrongClock, bareToken = "lost-memory-and-clock", "crash-after-wrong-clock", "bare-token"
+
+func repeatsToken(fault string) bool {
+	return fault == lostMemoryAndClock || fault == crashAfterWrongClock || fault == wrongClockThenLoss
+}
+
+// predatesHolders reports whether c ran this project's client with bare tokens, although it would
+// now send holders. Only such a run expects a repeated token to defeat fencing. A lock with readers
+// is still expected to break, but not to corrupt data.
+func (c Cell) predatesHolders() bool {
+	if c.Guard != chaos.GuardReadsWrites || c.Expected != chaos.Breaks || !repeatsToken(c.subject()) {
+		return false
+	}
+	scheme, _ := schemes.ByName(c.Scheme)
+	return scheme.HasHolders || ownClient(c) && c.corrupted()
+}
+
+// dropHolders adapts c to results whose clients sent no holders. They have no evidence about
+// holders, and their runs of a wrong clock and data loss are the ones with bare tokens.
+func (c *claim) dropHolders() {
+	c.Finding = strings.Replace(c.Finding, holdersFinding, "", 1)
+	c.Trials = slices.DeleteFunc(c.Trials, func(t trial) bool { return repeatsToken(t.at.fault) })
+	for i, t := range c.Trials {
+		if t.at.fault == bareToken {
+			c.Trials[i].at.fault = map[string]string{Sim: lostMemoryAndClock, Live: wrongClockThenLoss}[t.world]
+		}
 	}
 }
 

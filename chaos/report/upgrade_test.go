@@ -30,3 +30,17 @@ func TestLoadTranslatesStoredNamesInKeysAndCommands(t *testing.T) {
 	assert.Equal(t, wantCommand, results.Cells[0].Replay)
 	assert.Equal(t, []Story{{Key: wantKey, Replay: wantCommand}}, stories)
 }
+
+func TestUpgradeReplaysAStoredBreakOfFencingWithBareTokens(t *testing.T) {
+	const plan = "redlock lost-memory-and-clock reads+writes counter 2x1 7"
+	c := Cell{
+		World: Sim, Scheme: fiveMasters, Fault: lostMemoryAndClock, Guard: chaos.GuardReadsWrites,
+		Expected: chaos.Breaks, Verdict: chaos.Breaks, Plan: plan, Replay: "make replay PLAN='" + plan + "'",
+	}
+
+	c.upgrade()
+	c.upgrade() // as when upgraded results are saved and loaded again
+
+	assert.Equal(t, plan+" bare", c.Plan)
+	assert.Equal(t, "make replay PLAN='"+plan+" bare'", c.Replay)
+}

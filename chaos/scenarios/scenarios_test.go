@@ -55,6 +55,50 @@ func TestGCPauseRefusesOnlyTheLateClient(t *testing.T) {
 	assert.Equal(t, 1, verdict.Refusals, "history:\n%v", history)
 }
 
+// Client 1 uses the token first, so client 2 is refused although its lease is valid.
+func TestRepeatedTokenIsRefusedUnlessItIsBare(t *testing.T) {
+	for _, scheme := range []string{"redlock-one", "redlock"} {
+		t.Run(scheme, func(t *testing.T) {
+			history, verdict := mustRun(t, "failover-after-wrong-clock", scheme, chaos.GuardReadsWrites)
+			_, bare := mustRun(t, "bare-token", scheme, chaos.GuardReadsWrites)
+
+			refusal := firstEvent(t, history, "2", chaos.Refused)
+			assert.True(t, refusal.SameToken, "history:\n%v", history)
+			assert.Equal(t, firstEvent(t, history, "1", chaos.Wrote).Token, refusal.Token, "history:\n%v", history)
+			assert.Equal(t, chaos.Holds, verdict.Outcome, "history:\n%v", history)
+			assert.Equal(t, 1, verdict.TokenFaults, "the repeated token must still be counted")
+			assert.Zero(t, check.FalseRejections(history), "history:\n%v", history)
+			assert.NotRegexp(t, `\d-[0-9a-f]{16}`, history.String(), "a holder is random, so it must not be shown")
+			assert.Equal(t, 1, bare.LostUpdates)
+		})
+	}
+}
+
+func TestRepeatedTokenBreaksAScenarioThatDoesNotDeclareIt(t *testing.T) {
+	scenario := scenarioNamed(t, "failover-after-wrong-clock")
+	scenario.RepeatsToken = false
+
+	history, verdict, err := sim.Play(scenario, schemeNamed(t, "redlock"), chaos.GuardReadsWrites, nil)
+
+	require.NoError(t, err, "history:\n%v", history)
+	assert.Equal(t, chaos.Breaks, verdict.Outcome, "history:\n%v", history)
+}
+
+func TestRequireSameTokenFailsIfTheTokensDiffer(t *testing.T) {
+	takeTurns := chaos.Scenario{TTL: time.Second, Play: func(s *chaos.Script) {
+		one, two := s.Client(1), s.Client(2)
+		one.Acquire()
+		one.Leave()
+		two.Acquire()
+		s.RequireSameToken(one, two)
+	}}
+
+	_, verdict, err := sim.Play(takeTurns, schemeNamed(t, "redlock"), chaos.GuardReadsWrites, nil)
+
+	assert.ErrorContains(t, err, "same token")
+	assert.Equal(t, chaos.Inconclusive, verdict.Outcome)
+}
+
 // Fencing protects only the resource that checks the token. It cannot take back an email.
 func TestMailIsSentTwiceAfterAPauseDespiteFencing(t *testing.T) {
 	history, verdict := mustRun(t, "mail-twice", "redlock-watchdog", chaos.GuardReadsWrites)

@@ -344,3 +344,36 @@ func hasTokens(s chaos.Scheme) bool {
 	usesPackageRedlock := s.Validity != nil
 	return usesPackageRedlock || strings.HasPrefix(s.Name, "single")
 }
+
+// A holder would give another lock a protection that its users do not have.
+func TestOnlyThisProjectsLockSendsHolders(t *testing.T) {
+	var senders []string
+	for _, scheme := range All() {
+		s := newSetup(t, scheme)
+		hold := s.mustAcquire(s.newClient())
+
+		sends := chaos.HolderOf(hold) != ""
+		assert.Equal(t, scheme.HasHolders, sends, scheme.Name)
+		if sends {
+			senders = append(senders, scheme.Name)
+		}
+		s.assertReleases(hold)
+	}
+
+	assert.Equal(t, []string{
+		"redlock-one", "redlock", "redlock-six", "redlock-four-of-five",
+		"redlock-watchdog", "redlock-rejoin", "redlock-drift", "redlock-slots",
+	}, senders)
+}
+
+func TestWriterSendsAHolderButAReaderDoesNot(t *testing.T) {
+	s := newSetup(t, redlockShared)
+	holderOf := func(client string) string {
+		hold := s.mustAcquire(s.newClientWithEnv(func(env *chaos.Env) { env.Client = client }))
+		defer s.assertReleases(hold)
+		return chaos.HolderOf(hold)
+	}
+
+	assert.NotEmpty(t, holderOf("1"))
+	assert.Empty(t, holderOf("3"))
+}

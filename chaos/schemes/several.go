@@ -23,6 +23,7 @@ var redlockSlots = chaos.Scheme{
 	Validity:       defaultValidity,
 	Waits:          true,
 	SeveralHolders: true,
+	HasHolders:     true,
 	Open: func(env chaos.Env) (chaos.Locker, error) {
 		return openRedlock(env, chaos.Share{Limit: Limit},
 			redlock.WithSlots(Limit), redlock.WithMasterTimeout(semaphoreTimeout(env)))

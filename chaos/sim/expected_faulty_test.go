@@ -32,7 +32,7 @@ func TestSixthMasterSurvivesTheFaultsThatBreakFive(t *testing.T) {
 		guard chaos.Guard
 	}{
 		{fault: masterAmnesia, guard: chaos.NoGuard},
-		{fault: lostMemoryAndClock, guard: chaos.GuardReadsWrites},
+		{fault: bareToken, guard: chaos.GuardReadsWrites},
 	}
 	for _, lock := range []string{"redlock-slots", "redlock-shared"} {
 		for _, tt := range tests {

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
 )
@@ -32,4 +33,22 @@ func TestExpectedIsUnknownOutsideTheTable(t *testing.T) {
 			assert.Equal(t, tt.want, Expected(tt.scheme, tt.fault, tt.guard))
 		})
 	}
+}
+
+// A guard with holders hides a repeated token, so only the verdict's count of such tokens reveals a
+// bug in them. The search may overlook that count under no other fault, and for no stronger quorum.
+func TestSearchExcusesARepeatedTokenOnlyAfterAWrongClockAndDataLoss(t *testing.T) {
+	const seeds = 200
+	for _, fault := range Faults() {
+		for seed := range uint64(seeds) {
+			plan := Cell{Scheme: schemeNamed(t, "redlock"), Fault: fault, Guard: chaos.GuardReadsWrites}.Draw(seed)
+
+			excused := plan.hasWrongClockAndDataLoss() && !plan.Bare
+			require.Equal(t, fault.Name == lostMemoryAndClock.Name, excused, plan.Replay())
+		}
+	}
+	for _, strict := range []string{"redlock-six", "redlock-four-of-five", "redlock/4", "redlock-shared", "single"} {
+		assert.False(t, schemeNamed(t, strict).MayRepeatTokens(chaos.GuardReadsWrites), strict)
+	}
+	assert.False(t, schemeNamed(t, "redlock").MayRepeatTokens(chaos.GuardWrites))
 }

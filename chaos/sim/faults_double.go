@@ -1,8 +1,13 @@
 package sim
 
-import "time"
+import (
+	"slices"
+	"time"
 
-// lostMemoryAndClock is the double fault that breaks fencing tokens. An incorrect clock pushes a
+	"github.com/quorumlock/quorumlock/chaos"
+)
+
+// lostMemoryAndClock is the double fault that breaks the order of tokens. A wrong clock pushes a
 // counter ahead of all clocks. If the master then loses that counter, the next token is too small;
 // if it loses an increment, a token is repeated.
 var lostMemoryAndClock = Fault{
@@ -30,4 +35,23 @@ var lostMemoryAndClock = Fault{
 		b.plan.Work = TTL * 3 / 4
 		b.add("power-loss", master, b.spread(TTL/10))
 	},
+}
+
+// bareToken draws the same plans as lostMemoryAndClock, so it shows that holders are what protects
+// the data there.
+var bareToken = Fault{
+	Name:  "bare-token",
+	About: "like lost-memory-and-clock, but the clients send their tokens without a holder",
+	Uses:  lostMemoryAndClock.Uses,
+	Draw: func(b *planBuilder) {
+		lostMemoryAndClock.Draw(b)
+		b.plan.Bare = true
+	},
+}
+
+// hasWrongClockAndDataLoss reports whether the plan both steps a master's clock and loses data.
+func (p Plan) hasWrongClockAndDataLoss() bool {
+	stepsClock := func(i Injection) bool { return i.Fault == stepsMasterClock.name }
+	losesData := func(i Injection) bool { return i.definition().kind == chaos.FaultDataLoss }
+	return slices.ContainsFunc(p.Faults, stepsClock) && slices.ContainsFunc(p.Faults, losesData)
 }

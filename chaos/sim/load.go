@@ -10,6 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
 // A Load describes a stream of jobs competing for one redlock lock, plus a single fault. Each
@@ -62,6 +63,7 @@ type LoadOutcome struct {
 	TwoHolders bool
 	DoubleRuns int // jobs during which another client acquired the lock
 	LostUpdate bool
+	SameToken  bool          // the guard refused a second holder of a token
 	Wait       time.Duration // see [Runner.WaitAfter]
 	Events     int           // events run by the event loop
 }
@@ -236,13 +238,14 @@ func (j *jobs) call(c *worker, job func(context.Context, *redlock.Lock) error) {
 func (j *jobs) work(ctx context.Context, c *worker, token redlock.Token) {
 	w := j.world
 	w.record(chaos.Event{Actor: c.name, Kind: chaos.Acquired, Token: token})
-	found, err := w.register(0).Read(c.name, token)
+	caller := c.caller(token, fence.HolderFrom(ctx, token))
+	found, err := w.register(0).Read(caller)
 	c.doubled = false
 	if task := c.backlog[0]; c.clock.Sleep(ctx, j.Work) == nil && task != 0 {
 		j.done[task] = true
 	}
 	if err == nil {
-		w.register(0).Write(c.name, token, found, found.Value+1)
+		w.register(0).Write(caller, found, found.Value+1)
 	}
 	w.record(chaos.Event{Actor: c.name, Kind: chaos.Left})
 }
@@ -259,6 +262,7 @@ func (j *jobs) observe(e chaos.Event) {
 		j.countDoubleRuns()
 	}
 	o.LostUpdate = o.LostUpdate || e.Lost
+	o.SameToken = o.SameToken || e.SameToken
 	switch {
 	case e.Kind == chaos.Acquired && j.measuresWait && j.fault == injected:
 		o.Wait, j.over = e.At-j.faultAt, true

@@ -28,7 +28,8 @@ func (r *Runner) play(scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.
 
 func (r *Runner) newBackend(scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.Guard) *backend {
 	b := &backend{scenario: scenario, paused: map[*master]time.Duration{}}
-	b.world = r.world(scheme, Plan{Guard: guard, Workload: scenario.Load(), Sentinel: scenario.Sentinel}, nil)
+	plan := Plan{Guard: guard, Workload: scenario.Load(), Sentinel: scenario.Sentinel, Bare: scenario.BareTokens}
+	b.world = r.world(scheme, plan, nil)
 	for _, m := range b.world.masters {
 		m.keepJournal()
 	}
@@ -54,7 +55,12 @@ func (b *backend) play(steps chaos.Backend, each func(chaos.Event)) (chaos.Histo
 		err = fmt.Errorf("the scenario took longer than %v", maxScenarioTime)
 	}
 	unfinished := slices.ContainsFunc(b.clients, (*scriptClient).mayStillWrite)
-	return h, check.Judge(h, check.Criteria{Guard: guard, Reached: err == nil, Unfinished: unfinished}), err
+	return h, check.Judge(h, check.Criteria{
+		Guard:           guard,
+		Reached:         err == nil,
+		Unfinished:      unfinished,
+		TokensMayRepeat: scenario.MayRepeatTokens(scheme, guard),
+	}), err
 }
 
 // Limits on a scenario, in virtual time.

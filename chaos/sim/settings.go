@@ -19,6 +19,7 @@ func (p Plan) Settings() (words []string) {
 		}
 	}
 	add(p.Waits, "waits")
+	add(p.Bare, "bare")
 	add(p.Leads, "leads")
 	add(p.For > 0, "for="+p.For.String())
 	add(p.Lease > 0, "lease="+p.Lease.String())
@@ -36,6 +37,8 @@ func (p *Plan) parseSetting(word string) error {
 		return p.parseSentinel(word)
 	case word == "waits":
 		p.Waits = true
+	case word == "bare":
+		p.Bare = true
 	case word == "leads":
 		p.Leads = true
 	case name == "for" && inRange:
@@ -45,7 +48,7 @@ func (p *Plan) parseSetting(word string) error {
 	case name == "rest" && inRange:
 		p.Rest = d
 	default:
-		return fmt.Errorf("%q: expected a fault (CLIENT@WHEN:FAULT), waits, leads, sentinel, or a duration of at most 1h after for=, lease= (at least %v) or rest=",
+		return fmt.Errorf("%q: expected a fault (CLIENT@WHEN:FAULT), waits, bare, leads, sentinel, or a duration of at most 1h after for=, lease= (at least %v) or rest=",
 			word, redlock.MinTTL)
 	}
 	return nil

@@ -98,6 +98,23 @@ func TestSearchRefutesAScriptWithAHarmlessTiming(t *testing.T) {
 	assert.False(t, scriptCorrupts(t, "crash-alone", "redlock", chaos.NoGuard), "the script must be harmless")
 }
 
+// The last row is safe with fencing only because of holders: the same plans lose an update without them.
+func TestSearchLosesAnUpdateWithBareTokens(t *testing.T) {
+	bare := search{faults: []string{"bare-token"}, onlyLostUpdates: true}
+
+	for _, lock := range []string{"redlock-one", "redlock"} {
+		t.Run(lock, func(t *testing.T) {
+			plan, err := sim.ParsePlan(bare.findCorruption(t, lock, chaos.GuardReadsWrites, seedsToRefute))
+			require.NoError(t, err, "the search must lose an update")
+			scheme, err := schemes.ByName(lock)
+			require.NoError(t, err)
+
+			plan.Bare = false
+			assert.Equal(t, chaos.Holds, sim.Run(scheme, plan, nil).Verdict.Outcome, plan.Replay())
+		})
+	}
+}
+
 func TestFailoverLosesLocksButARestartWithFsyncDoesNot(t *testing.T) {
 	failover := search{faults: []string{"failover"}}
 	restart := search{faults: []string{"master-restart"}}
@@ -163,7 +180,7 @@ func (s search) isCorruption(v check.Verdict, guard chaos.Guard) bool {
 	if s.onlyLostUpdates {
 		return v.LostUpdates > 0
 	}
-	wrongToken := guard.UsesTokens() && v.TokenFaults > 0
+	wrongToken := guard.UsesTokens() && v.TokenFaults > 0 && v.Outcome == chaos.Breaks // see check.Criteria
 	return v.LostUpdates > 0 || v.Corruptions > 0 || wrongToken
 }
 

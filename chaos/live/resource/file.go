@@ -61,12 +61,12 @@ func parseNumber(text []byte, err error) (int, error) {
 // A fencedFile is an integer protected by a [fence.File].
 type fencedFile struct{ guard *fence.File }
 
-func (f fencedFile) Read(token redlock.Token) (int, error) {
-	return parseNumber(f.guard.Read(context.Background(), token))
+func (f fencedFile) Read(ctx context.Context, token redlock.Token) (int, error) {
+	return parseNumber(f.guard.Read(ctx, token))
 }
 
-func (f fencedFile) Write(token redlock.Token, value int) error {
-	return f.guard.Write(context.Background(), token, fmt.Append(nil, value))
+func (f fencedFile) Write(ctx context.Context, token redlock.Token, value int) error {
+	return f.guard.Write(ctx, token, fmt.Append(nil, value))
 }
 
 // A fileStore is a file protected by a guard that package fence does not provide. Files have no
@@ -77,20 +77,20 @@ type fileStore struct {
 	guard chaos.Store
 }
 
-func (s *fileStore) Read(token redlock.Token) (chaos.Snapshot, error) {
+func (s *fileStore) Read(ctx context.Context, token redlock.Token) (chaos.Snapshot, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	found, err := s.guard.Read(token)
+	found, err := s.guard.Read(ctx, token)
 	if err == nil {
 		found.Value, err = parseNumber(os.ReadFile(s.path))
 	}
 	return found, err
 }
 
-func (s *fileStore) Write(token redlock.Token, base chaos.Snapshot, value int) error {
+func (s *fileStore) Write(ctx context.Context, token redlock.Token, base chaos.Snapshot, value int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.guard.Write(token, base, value); err != nil {
+	if err := s.guard.Write(ctx, token, base, value); err != nil {
 		return err
 	}
 	return writeNumber(s.path, value)

@@ -67,10 +67,11 @@ func openPostgres(ctx context.Context, config pq.Config, server *postgres.Server
 	err = s.db.QueryRowContext(ctx, nameQuery).Scan(&s.table)
 	if err == nil {
 		_, err = s.db.ExecContext(ctx, `CREATE TABLE `+s.table+` (
-			id      bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
-			value   bigint NOT NULL,
-			version bigint NOT NULL DEFAULT 0, -- the number of writes
-			mark    bigint NOT NULL DEFAULT 0  -- the last token that the guard has recorded
+			id          bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
+			value       bigint NOT NULL,
+			version     bigint NOT NULL DEFAULT 0, -- the number of writes
+			mark        bigint NOT NULL DEFAULT 0, -- the last token that the guard has recorded
+			mark_holder VARCHAR(40)                -- that token's holder
 		)`)
 	}
 	if err != nil {
@@ -136,15 +137,15 @@ type fencedRow struct {
 	id    int64
 }
 
-func (r fencedRow) Read(token redlock.Token) (value int, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), operationTimeout)
+func (r fencedRow) Read(ctx context.Context, token redlock.Token) (value int, err error) {
+	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
 	defer cancel()
 	err = r.table.Get(ctx, r.db, r.id, token, &value)
 	return value, err
 }
 
-func (r fencedRow) Write(token redlock.Token, value int) error {
-	ctx, cancel := context.WithTimeout(context.Background(), operationTimeout)
+func (r fencedRow) Write(ctx context.Context, token redlock.Token, value int) error {
+	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
 	defer cancel()
 	return r.table.Set(ctx, r.db, r.id, token, value)
 }
@@ -157,19 +158,19 @@ type postgresStore struct {
 	id    int64
 }
 
-func (s postgresStore) Read(token redlock.Token) (chaos.Snapshot, error) {
-	return s.run(s.read, token, chaos.Snapshot{}, s.id, token)
+func (s postgresStore) Read(ctx context.Context, token redlock.Token) (chaos.Snapshot, error) {
+	return s.run(ctx, s.read, token, chaos.Snapshot{}, s.id, token)
 }
 
-func (s postgresStore) Write(token redlock.Token, base chaos.Snapshot, value int) error {
-	_, err := s.run(s.write, token, base, s.id, token, value, base.Version)
+func (s postgresStore) Write(ctx context.Context, token redlock.Token, base chaos.Snapshot, value int) error {
+	_, err := s.run(ctx, s.write, token, base, s.id, token, value, base.Version)
 	return err
 }
 
 // run executes a guarded statement without retrying it. A statement that returns no row was refused
 // by the guard, which run reports with [chaos.StaleError].
-func (s postgresStore) run(statement string, token redlock.Token, base chaos.Snapshot, args ...any) (found chaos.Snapshot, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), operationTimeout)
+func (s postgresStore) run(ctx context.Context, statement string, token redlock.Token, base chaos.Snapshot, args ...any) (found chaos.Snapshot, err error) {
+	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
 	defer cancel()
 	// Use a dedicated connection. The pool would retry the statement on a broken connection, even
 	// if it had already been executed.

@@ -74,8 +74,8 @@ func (s *redisStores) Close() error {
 // A fencedHash is an integer protected by a [fence.Redis].
 type fencedHash struct{ guard *fence.Redis }
 
-func (h fencedHash) Read(token redlock.Token) (int, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), operationTimeout)
+func (h fencedHash) Read(ctx context.Context, token redlock.Token) (int, error) {
+	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
 	defer cancel()
 	text, ok, err := h.guard.Get(ctx, token)
 	switch {
@@ -87,8 +87,8 @@ func (h fencedHash) Read(token redlock.Token) (int, error) {
 	return strconv.Atoi(text)
 }
 
-func (h fencedHash) Write(token redlock.Token, value int) error {
-	ctx, cancel := context.WithTimeout(context.Background(), operationTimeout)
+func (h fencedHash) Write(ctx context.Context, token redlock.Token, value int) error {
+	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
 	defer cancel()
 	return h.guard.Set(ctx, token, strconv.Itoa(value))
 }
@@ -100,8 +100,8 @@ type redisStore struct {
 	guard  chaos.Guard
 }
 
-func (s redisStore) Read(token redlock.Token) (found chaos.Snapshot, err error) {
-	reply, err := s.run(readScript, token, chaos.Snapshot{}, string(s.guard), formatToken(token))
+func (s redisStore) Read(ctx context.Context, token redlock.Token) (found chaos.Snapshot, err error) {
+	reply, err := s.run(ctx, readScript, token, chaos.Snapshot{}, string(s.guard), formatToken(token))
 	if err != nil {
 		return found, err
 	}
@@ -112,16 +112,16 @@ func (s redisStore) Read(token redlock.Token) (found chaos.Snapshot, err error) 
 	return found, err
 }
 
-func (s redisStore) Write(token redlock.Token, base chaos.Snapshot, value int) error {
-	_, err := s.run(writeScript, token, base, string(s.guard), formatToken(token), base.Version, value)
+func (s redisStore) Write(ctx context.Context, token redlock.Token, base chaos.Snapshot, value int) error {
+	_, err := s.run(ctx, writeScript, token, base, string(s.guard), formatToken(token), base.Version, value)
 	return err
 }
 
 // formatToken converts token to a string, because Lua formats large numbers in scientific notation.
 func formatToken(token redlock.Token) string { return strconv.FormatInt(token, 10) }
 
-func (s redisStore) run(script *redis.Script, token redlock.Token, base chaos.Snapshot, args ...any) ([]string, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), operationTimeout)
+func (s redisStore) run(ctx context.Context, script *redis.Script, token redlock.Token, base chaos.Snapshot, args ...any) ([]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
 	defer cancel()
 	reply, err := script.Run(ctx, s.client, []string{s.key}, args...).StringSlice()
 	if err != nil {

@@ -3,6 +3,7 @@
 package resource_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -23,6 +24,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/chaos/live/proxy"
 	"github.com/quorumlock/quorumlock/chaos/live/resource"
+	"github.com/quorumlock/quorumlock/internal/lockctx"
 	"github.com/quorumlock/quorumlock/internal/postgres"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
@@ -70,6 +72,7 @@ func TestStoresGuardTheirValuesOnEachKind(t *testing.T) {
 func checkStores(t *testing.T, stores resource.Stores) {
 	t.Run("like the store in memory", func(t *testing.T) { checkBehavesLikeMemory(t, stores) })
 	t.Run("without losing concurrent updates", func(t *testing.T) { checkKeepsConcurrentUpdates(t, stores) })
+	t.Run("against a second holder of a token", func(t *testing.T) { checkRefusesASecondHolder(t, stores) })
 	t.Run("and refuse an unknown guard", func(t *testing.T) { checkRefusesAnUnknownGuard(t, stores) })
 }
 
@@ -107,20 +110,49 @@ func compareRandomOperation(rt *rapid.T, model, store chaos.Store) error {
 	largeTokens := rapid.Int64Range(1<<53-4, 1<<53-1) // Lua's numbers are exact only up to 2^53
 	token := rapid.OneOf(smallTokens, largeTokens).Draw(rt, "token")
 
+	ctx := rt.Context()
+	if client := rapid.SampledFrom([]string{"", "1", "2"}).Draw(rt, "holder"); client != "" {
+		ctx = heldBy(ctx, token, client)
+	}
+
 	var wantErr, gotErr error
 	if rapid.Bool().Draw(rt, "write") {
 		base := chaos.Snapshot{Version: rapid.IntRange(0, 4).Draw(rt, "version")}
 		value := rapid.IntRange(0, 1<<40).Draw(rt, "value")
-		wantErr = model.Write(token, base, value)
-		gotErr = store.Write(token, base, value)
+		wantErr = model.Write(ctx, token, base, value)
+		gotErr = store.Write(ctx, token, base, value)
 	} else {
 		var want, got chaos.Snapshot
-		want, wantErr = model.Read(token)
-		got, gotErr = store.Read(token)
+		want, wantErr = model.Read(ctx, token)
+		got, gotErr = store.Read(ctx, token)
 		require.Equal(rt, want, got)
 	}
 	require.Equal(rt, fmt.Sprint(wantErr), fmt.Sprint(gotErr))
 	return gotErr
+}
+
+// heldBy returns a copy of ctx in which client is the holder of token.
+func heldBy(ctx context.Context, token int64, client string) context.Context {
+	return lockctx.WithHolder(ctx, token, lockctx.NewHolder(token, client))
+}
+
+// checkRefusesASecondHolder checks that the first holder of a token keeps it, and that a bare token
+// is still accepted.
+func checkRefusesASecondHolder(t *testing.T, stores resource.Stores) {
+	const token = 7
+	first, second, bare := heldBy(t.Context(), token, "1"), heldBy(t.Context(), token, "2"), t.Context()
+	store, err := stores.New(testenv.Bounded(t), chaos.GuardReadsWrites, 0)
+	require.NoError(t, err)
+
+	require.NoError(t, increment(first, store, token))
+	require.NoError(t, increment(bare, store, token))
+
+	_, err = store.Read(second, token)
+	assert.ErrorContains(t, err, "another holder has already used 7")
+	assert.ErrorIs(t, store.Write(second, token, chaos.Snapshot{}, 9), chaos.ErrStale)
+	found, err := store.Read(first, token)
+	require.NoError(t, err)
+	assert.Equal(t, 2, found.Value)
 }
 
 // checkKeepsConcurrentUpdates checks that no acknowledged increment is lost, with the two guards that
@@ -133,7 +165,7 @@ func checkKeepsConcurrentUpdates(t *testing.T, stores resource.Stores) {
 
 			accepted, lastToken := incrementConcurrently(t, store)
 
-			found, err := store.Read(lastToken + 1)
+			found, err := store.Read(t.Context(), lastToken+1)
 			require.NoError(t, err)
 			assert.Equal(t, accepted, int64(found.Value))
 			assert.Positive(t, found.Value)
@@ -150,7 +182,7 @@ func incrementConcurrently(t *testing.T, store chaos.Store) (accepted, lastToken
 	for range clients {
 		all.Go(func() {
 			for range rounds {
-				if err := increment(store, tokens.Add(1)); err != nil {
+				if err := increment(t.Context(), store, tokens.Add(1)); err != nil {
 					assert.ErrorIs(t, err, chaos.ErrStale)
 					continue
 				}
@@ -163,12 +195,12 @@ func incrementConcurrently(t *testing.T, store chaos.Store) (accepted, lastToken
 }
 
 // increment reads the store's value, and writes the next number with the same token.
-func increment(store chaos.Store, token int64) error {
-	found, err := store.Read(token)
+func increment(ctx context.Context, store chaos.Store, token int64) error {
+	found, err := store.Read(ctx, token)
 	if err != nil {
 		return err
 	}
-	return store.Write(token, found, found.Value+1)
+	return store.Write(ctx, token, found, found.Value+1)
 }
 
 // checkRefusesAnUnknownGuard checks that New returns an error that names the guard.
@@ -251,14 +283,14 @@ func TestWriteIsNotRepeatedWhenItsReplyIsLost(t *testing.T) {
 	require.NoError(t, err)
 	t.Cleanup(func() { p.Close() })
 	store := newRedisStore(t, m.URL(p.Addr()))
-	require.NoError(t, store.Write(anyToken, chaos.Snapshot{}, 7)) // loads the script, so the next write is one request
+	require.NoError(t, store.Write(t.Context(), anyToken, chaos.Snapshot{}, 7)) // loads the script, so the next write is one request
 
 	p.LoseReply()
-	err = store.Write(anyToken, chaos.Snapshot{}, 8)
+	err = store.Write(t.Context(), anyToken, chaos.Snapshot{}, 8)
 
 	assert.Error(t, err)
 	assert.NotErrorIs(t, err, chaos.ErrStale)
-	found, err := store.Read(anyToken)
+	found, err := store.Read(t.Context(), anyToken)
 	require.NoError(t, err)
 	assert.Equal(t, chaos.Snapshot{Value: 8, Version: 2}, found, "each of the two writes must be applied once")
 }
@@ -268,8 +300,8 @@ func TestOperationsFailWhenTheValueWasDeleted(t *testing.T) {
 	store := newRedisStore(t, m.URL(m.Addr()))
 	masterstest.Do(t, m.Client(), "FLUSHALL")
 
-	writeErr := store.Write(anyToken, chaos.Snapshot{}, 1)
-	_, readErr := store.Read(anyToken)
+	writeErr := store.Write(t.Context(), anyToken, chaos.Snapshot{}, 1)
+	_, readErr := store.Read(t.Context(), anyToken)
 
 	assert.Error(t, writeErr)
 	assert.NotErrorIs(t, writeErr, chaos.ErrStale)

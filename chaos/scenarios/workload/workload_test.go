@@ -30,11 +30,11 @@ func (f *fake) Acquire(context.Context, string) (chaos.Hold, error) { return f, 
 func (f *fake) Token() redlock.Token                                { return 1 }
 func (f *fake) Release(context.Context) error                       { return nil }
 
-func (f *fake) Read(redlock.Token) (chaos.Snapshot, error) {
+func (f *fake) Read(redlock.Token, string) (chaos.Snapshot, error) {
 	return chaos.Snapshot{Value: f.writes}, nil
 }
 
-func (f *fake) Write(_ redlock.Token, _ chaos.Snapshot, value int) (chaos.Snapshot, error) {
+func (f *fake) Write(_ redlock.Token, _ string, _ chaos.Snapshot, value int) (chaos.Snapshot, error) {
 	f.writes++
 	if f.writes == 1 {
 		return chaos.Snapshot{}, chaos.ErrStale

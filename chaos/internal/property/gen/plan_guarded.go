@@ -59,6 +59,14 @@ func Plans(scheme string, guard chaos.Guard, allowed MasterFaults) *rapid.Genera
 	})
 }
 
+// BarePlans generates the same plans as [Plans], but their clients send tokens without a holder.
+func BarePlans(scheme string, guard chaos.Guard, allowed MasterFaults) *rapid.Generator[sim.Plan] {
+	return rapid.Map(Plans(scheme, guard, allowed), func(plan sim.Plan) sim.Plan {
+		plan.Bare = true
+		return plan
+	})
+}
+
 // addIndependentFaults adds random partitions, data loss and wrong clocks, as far as allowed.
 func addIndependentFaults(t *rapid.T, plan *sim.Plan, masters *rapid.Generator[string], allowed MasterFaults) {
 	// addUpTo appends a limited number of fault groups, and reports whether it appended any.
