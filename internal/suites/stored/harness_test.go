@@ -12,7 +12,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const replayPause = " --scheme redlock --fault client-pause --guard no-guard"
+const (
+	replayPause  = " --scheme redlock --fault client-pause --guard no-guard"
+	replayFenced = " --scheme redlock-one --guard reads+writes"
+)
 
 var resultChecks = map[string]func(r results){
 	// The first names include none for no-lock, no-fault and no-guard, and all for reads+writes.
@@ -50,6 +53,16 @@ var resultChecks = map[string]func(r results){
 		r.assertPageShows("results.json", "clock jumps by 8s", "LOST UPDATE")
 		r.assertPageShows("late-grant.json", "pause-in-acquire", "4 of 5 masters granted")
 	},
+	// These clients sent no holders, so the break must replay with bare tokens.
+	"d6d566e3-repeated-token": func(r results) {
+		r.assertPageShows("results.json", "accepted: same token", "LOST UPDATE")
+		r.assertPrints("report search.json", "| lost-memory-and-clock | breaks |")
+		r.assertPrints("replay --from search.json --fault lost-memory-and-clock"+replayFenced, "LOST UPDATE")
+	},
+	"unreleased-holders": func(r results) {
+		r.assertPageShows("results.json", "refused: another holder has used token")
+		r.assertPrints("replay --from search.json --fault bare-token"+replayFenced, "LOST UPDATE")
+	},
 }
 
 // planChecks has, for each line of a fixture, a part of what its replay prints. They name the plan's
@@ -66,6 +79,7 @@ var planChecks = map[string][]string{
 		"lock setnx, fault client-crash, guard cas, workload stock",
 		"lock redlock-slots, fault lost-memory-and-clock, no guard, workload stock",
 	},
+	"unreleased-bare.txt": {"lock redlock-one, fault bare-token, guard reads+writes, workload counter"},
 }
 
 func TestHarnessOpensStoredResultsAndPlans(t *testing.T) {
