@@ -39,7 +39,7 @@ func TestPageAnswersAsTheReaderTypes(t *testing.T) {
 
 	p.enter("lease", "7s")
 	p.awaitVisible(".n-table", "The lease is 7 s") // the sheet stays open
-	assert.Contains(t, p.value("location.hash"), "#numbers=lease=7s,")
+	assert.Regexp(t, `^#numbers=.*,lease=7s,`, p.value("location.hash"))
 
 	// The playground above the form still works.
 	p.run(`scrollTo(0, 0)`)
