@@ -254,6 +254,13 @@ func (n drawnNote) isTrueOf(r *play.Run) bool {
 			return (e.Kind == chaos.Read || e.Kind == chaos.Wrote) && e.At <= n.At && e.Token == larger
 		}
 		return stale < larger && hasEvent(refused) && hasEvent(accepted)
+	case says("another holder has used"):
+		token, _ := strconv.ParseInt(numbers[0], 10, 64)
+		return hasEvent(func(refusal play.Event) bool {
+			return refusal.Kind == chaos.Refused && refusal.At == n.At && refusal.Token == token && hasEvent(func(e play.Event) bool {
+				return (e.Kind == chaos.Read || e.Kind == chaos.Wrote) && e.At <= n.At && e.Token == token && e.Actor != refusal.Actor
+			})
+		})
 	case says("would lose its"):
 		return hasKey(func(k *sim.Key) bool { return k.Fault != "" })
 	case says("refuses the late grant"):
