@@ -53,8 +53,8 @@
 //     write therefore never overwrites a change that its holder has not read, regardless of clocks,
 //     pauses and the network.
 //   - A refused operation changes nothing.
-//   - The guard accepts the same token repeatedly from its holder, so a client may retry an
-//     operation whose reply was lost.
+//   - The guard accepts the same token repeatedly, so a client may retry an operation whose reply
+//     was lost.
 //   - Tokens are greater than 0 and less than 2^53. Any other value is refused with
 //     [redlock.ErrInvalid] before anything is sent.
 //
@@ -107,8 +107,6 @@
 //
 // If masters lose their counters, new tokens depend on the masters' clocks. A token may then be too
 // small, in which case the guard refuses its holder, or it may repeat, in which case the guard
-// accepts only the first holder that uses it, and may refuse the rightful one. But if either of the
-// two passes a context without its lock, the guard accepts both, and an update can be lost; see
-// [HolderFrom]. For when a token can repeat, see
+// cannot tell its two holders apart. For when this can happen, see
 // https://github.com/quorumlock/quorumlock/blob/main/docs/design/proofs/tokens.md#where-fencing-ends.
 package fence
