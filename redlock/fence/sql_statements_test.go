@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -543,6 +544,22 @@ func TestRowGuardsNameTheRowInADriverError(t *testing.T) {
 	err := runScript(t, func(tx *sql.Tx) error { return sqlStock.Set(ctx, tx, "mug", ourToken, 1) })
 
 	assert.ErrorContains(t, err, sqlStock.Table+" mug")
+}
+
+func TestRowGuardsBlameAnOpenTransactionAfterALongWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		set := func(tx *sql.Tx) error { return sqlStock.Set(ctx, tx, "mug", ourToken, 1) }
+
+		err := inFakeTx(t, set, func(string, values) ([]values, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		})
+
+		assert.ErrorIs(t, err, context.DeadlineExceeded)
+		assert.ErrorContains(t, err, "an open transaction")
+	})
 }
 
 func TestGuardsRefuseAMissingContextOrMissingColumns(t *testing.T) {
