@@ -2,7 +2,10 @@ package sql_test
 
 import (
 	"bufio"
+	"context"
+	"database/sql"
 	"errors"
+	"fmt"
 	"os/exec"
 	"path/filepath"
 	"sync"
@@ -41,6 +44,7 @@ func TestMigrationAddsTheHolderBesideTheLastRelease(t *testing.T) {
 		increment func(database, redlock.Token) error
 	}{
 		{"row", incrementThroughRow},
+		{"table", incrementThroughTable},
 	}
 	for _, db := range databases {
 		t.Run(db.driver, func(t *testing.T) {
@@ -98,6 +102,25 @@ func incrementThroughRow(d database, token redlock.Token) error {
 		return err
 	}
 	return invoices.Set(d.ctx, d.db, invoice1, token, state, total+1)
+}
+
+// incrementThroughTable uses the token table that the old program has created.
+func incrementThroughTable(d database, token redlock.Token) error {
+	tokens := map[string]func(string) fence.Table{
+		"postgres": fence.PostgresTable, "mysql": fence.MySQLTable, "sqlite3": fence.SQLiteTable,
+	}[d.driver]("invoice_tokens")
+	ctx := fence.WithLock(d.ctx, "invoice", 0, token)
+	var total int
+	err := tokens.Transact(ctx, d.db, func(ctx context.Context, tx *sql.Tx) error {
+		return tx.QueryRowContext(ctx, `SELECT total FROM invoice WHERE id = 1`).Scan(&total)
+	})
+	if err != nil {
+		return err
+	}
+	return tokens.Transact(ctx, d.db, func(ctx context.Context, tx *sql.Tx) error {
+		_, err := tx.ExecContext(ctx, fmt.Sprintf(`UPDATE invoice SET total = %d WHERE id = 1`, total+1))
+		return err
+	})
 }
 
 // A counter is a running testdata/counter.

@@ -29,7 +29,8 @@ func main() {
 		log.Fatal(err)
 	}
 	increment := map[string]func(context.Context, *sql.DB, string, int64) error{
-		"row": incrementRow,
+		"row":   incrementRow,
+		"table": incrementInTransactions,
 	}[kind]
 
 	stop := make(chan struct{})
@@ -63,4 +64,26 @@ func incrementRow(ctx context.Context, db *sql.DB, driver string, token int64) e
 		return err
 	}
 	return set(ctx, db, 1, token, total+1)
+}
+
+// incrementInTransactions reads and writes in separate transactions, so that it needs the token.
+func incrementInTransactions(ctx context.Context, db *sql.DB, driver string, token int64) error {
+	tokens := map[string]func(string) fence.Table{
+		"postgres": fence.PostgresTable, "mysql": fence.MySQLTable, "sqlite3": fence.SQLiteTable,
+	}[driver]("invoice_tokens")
+	if _, err := db.ExecContext(ctx, tokens.CreateStatement()); err != nil {
+		return err
+	}
+	ctx = fence.WithLock(ctx, "invoice", 0, token)
+	var total int
+	err := tokens.Transact(ctx, db, func(tx *sql.Tx) error {
+		return tx.QueryRowContext(ctx, `SELECT total FROM invoice WHERE id = 1`).Scan(&total)
+	})
+	if err != nil {
+		return err
+	}
+	return tokens.Transact(ctx, db, func(tx *sql.Tx) error {
+		_, err := tx.ExecContext(ctx, fmt.Sprintf(`UPDATE invoice SET total = %d WHERE id = 1`, total+1))
+		return err
+	})
 }
