@@ -196,27 +196,29 @@ func (b testbed) pauseInTransaction(holderParameter, nextParameter string) error
 // and the next holder tries to add to the stock.
 //
 // If the transaction is still open, the next holder times out on the token's row, and nothing is lost. If
-// the step has ended the transaction, the next holder commits, and the late write overwrites its update.
+// the step has ended the transaction, two more holders commit, and the late write overwrites their updates.
 func (b testbed) expireAfter(step func(*sql.Tx) error) error {
 	ctx, s, locks := b.start(b.lockTimeout)
 	l, err := locks.NewClient().Acquire(ctx, "lock:item:mug")
 	require.NoError(b, err)
 
-	var nextErr error
+	var results []error
 	frozen := context.WithoutCancel(l.Context()) // a paused process does not react to its context
 	pausedErr := b.tokens.Transact(frozen, b.open(), func(_ context.Context, tx *sql.Tx) error {
 		n, err := s.read(ctx, tx)
 		require.NoError(b, err)
 		stepErr := step(tx)
 		locks.Expire("lock:item:mug")
-		nextErr = s.addInWithItem(ctx)
+		if results = append(results, s.addInWithItem(ctx)); results[0] == nil {
+			results = append(results, s.addInWithItem(ctx))
+		}
 		if stepErr != nil {
 			return stepErr
 		}
 		return s.write(ctx, tx, n+1)
 	})
 
-	return b.checkNoUpdateLost(pausedErr, nextErr)
+	return b.checkNoUpdateLost(append(results, pausedErr)...)
 }
 
 // expireAfterStatements returns a function that runs the statements as the step of expireAfter.

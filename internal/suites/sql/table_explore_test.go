@@ -40,7 +40,7 @@ func TestTablePassesExploreOnSQLite(t *testing.T) {
 		b.withNewTables(t).assertExploreFails(locked(service.readBeforeTransact), wantReport)
 	})
 	t.Run("but not if the reading transaction is rolled back", func(t *testing.T) {
-		b.withNewTables(t).assertExploreFails(locked(service.lookAndReturnErrNoRows), notSerializable)
+		b.withNewTables(t).assertExploreFails(locked(service.lookAndRollBack), notSerializable)
 	})
 }
 
