@@ -1,5 +1,5 @@
 // Package fence lets a resource check fencing tokens. It provides guards, which refuse any token
-// that is stale, meaning smaller than the largest they have seen.
+// that is stale, meaning smaller than the largest they have seen, or already used by another holder.
 //
 // A lock can expire or be lost while its holder is paused. When the holder resumes, it may
 // overwrite the next holder's work. The resource prevents this by recording the largest token it
@@ -49,14 +49,24 @@
 //
 // # What is guaranteed
 //
-//   - Between two accepted operations with the same token, the guard accepts no other token. A
-//     write therefore never overwrites a change that its holder has not read, regardless of clocks,
-//     pauses and the network.
+//   - Between two accepted operations of one holder, the guard accepts no other holder's. A write
+//     therefore never overwrites a change that its holder has not read, regardless of clocks,
+//     pauses, the network and the masters' data.
 //   - A refused operation changes nothing.
-//   - The guard accepts the same token repeatedly, so a client may retry an operation whose reply
+//   - The guard accepts the same holder repeatedly, so a client may retry an operation whose reply
 //     was lost.
 //   - Tokens are greater than 0 and less than 2^53. Any other value is refused with
 //     [redlock.ErrInvalid] before anything is sent.
+//
+// # Two holders of one token
+//
+// If masters lose their counters, new tokens depend on the masters' clocks, so a wrong clock can
+// make a token too small, or repeat one. A guard therefore stores the holder beside the token, and
+// accepts a token only from the first holder that used it. In both cases it can refuse a rightful
+// holder, with [ErrStale], but no update is lost. For when this can happen, see [the proof].
+//
+// The guard finds the holder in the context (see [HolderFrom]). A bare token, whose context does not
+// carry the lock, has no holder, so the guard compares only the tokens, and accepts a repeated one.
 //
 // # What is not guaranteed
 //
@@ -105,8 +115,5 @@
 //   - After data loss, acquire the lock once and read with its token. From then on, the guard
 //     refuses all earlier holders.
 //
-// If masters lose their counters, new tokens depend on the masters' clocks. A token may then be too
-// small, in which case the guard refuses its holder, or it may repeat, in which case the guard
-// cannot tell its two holders apart. For when this can happen, see
-// https://github.com/quorumlock/quorumlock/blob/main/docs/design/proofs/tokens.md#where-fencing-ends.
+// [the proof]: https://github.com/quorumlock/quorumlock/blob/main/docs/design/proofs/tokens.md#where-fencing-ends
 package fence
