@@ -24,7 +24,7 @@ func TestDoReportsALossThatOnlyTheReleaseFinds(t *testing.T) {
 				m, client := clientInMemory(t, opt)
 
 				err := client.Do(t.Context(), "lock", func(_ context.Context, l *redlock.Lock) error {
-					m.putOnAll(transport.SlotKey("lock", l.Slot()), value)
+					m.putSlot(l.Slot(), value, 0, 1, 2, 3, 4)
 					return nil
 				})
 
