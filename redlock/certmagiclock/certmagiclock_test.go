@@ -22,6 +22,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
+	"github.com/quorumlock/quorumlock/internal/lockctx"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/internal/testproc"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -194,6 +195,34 @@ func TestTryLockReportsAnOutageToEveryCaller(t *testing.T) {
 		}
 		callers.Wait()
 	})
+}
+
+// With a minimum hold, a caller of the client gives up after half the hold.
+func TestLockOutwaitsAHolderIfTheClientHasAMinimumHold(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks := redlocktest.New(t, redlock.WithMinHold(30*time.Second))
+		first := certmagiclock.New(&certmagic.FileStorage{Path: t.TempDir()}, locks.NewClient())
+		second := certmagiclock.New(&certmagic.FileStorage{Path: t.TempDir()}, locks.Client)
+		require.NoError(t, first.Lock(t.Context(), "name"))
+		time.AfterFunc(time.Minute, func() { assert.NoError(t, first.Unlock(context.Background(), "name")) })
+
+		require.NoError(t, second.Lock(t.Context(), "name"))
+
+		require.NoError(t, second.Unlock(t.Context(), "name"))
+	})
+}
+
+func TestLockIsRefusedInsideTransact(t *testing.T) {
+	locks := redlocktest.New(t)
+	storage := certmagiclock.New(&certmagic.FileStorage{Path: t.TempDir()}, locks.Client)
+	ctx, end := lockctx.WithTransaction(t.Context())
+	defer end()
+
+	_, tryErr := storage.(certmagic.TryLocker).TryLock(ctx, "name")
+
+	assert.ErrorIs(t, tryErr, redlock.ErrInvalid)
+	assert.ErrorIs(t, storage.Lock(ctx, "name"), redlock.ErrInvalid)
+	assert.False(t, locks.Held("name"))
 }
 
 func ExampleNew() {

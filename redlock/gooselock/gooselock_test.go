@@ -6,12 +6,14 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/pressly/goose/v3"
 	"github.com/pressly/goose/v3/lock"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorumlock/quorumlock/internal/lockctx"
 	"github.com/quorumlock/quorumlock/internal/postgres"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -102,4 +104,37 @@ func TestSessionLockAdmitsNoReader(t *testing.T) {
 	_, err = locks.TryAcquire(t.Context(), lockName)
 	require.ErrorIs(t, err, redlock.ErrHeld)
 	require.NoError(t, locker.SessionUnlock(t.Context(), conn))
+}
+
+// With a minimum hold, a caller of the client gives up after half the hold.
+func TestSessionLockOutwaitsAHolderIfTheClientHasAMinimumHold(t *testing.T) {
+	const hold = 10 * time.Millisecond
+	db, locks := openDB(t, startPostgres(t)), redlocktest.New(t, redlock.WithMinHold(hold))
+	conn, err := db.Conn(t.Context())
+	require.NoError(t, err)
+	defer conn.Close()
+	holder, err := locks.NewClient().Acquire(t.Context(), lockName)
+	require.NoError(t, err)
+	releaseLater := redlock.WithTrace(&redlock.Trace{Acquiring: func(context.Context, string) func(redlock.Token, error) {
+		time.AfterFunc(20*hold, func() { holder.Release(context.Background()) })
+		return nil
+	}})
+	locker := gooselock.New(locks.Client, lockName, db, releaseLater)
+
+	require.NoError(t, locker.SessionLock(testenv.Bounded(t), conn))
+
+	require.NoError(t, locker.SessionUnlock(t.Context(), conn))
+}
+
+func TestSessionLockIsRefusedInsideTransact(t *testing.T) {
+	db, locks := openDB(t, startPostgres(t)), redlocktest.New(t)
+	conn, err := db.Conn(t.Context())
+	require.NoError(t, err)
+	defer conn.Close()
+	ctx, end := lockctx.WithTransaction(t.Context())
+	defer end()
+
+	err = gooselock.New(locks.Client, lockName, db).SessionLock(ctx, conn)
+
+	require.ErrorIs(t, err, redlock.ErrInvalid)
 }
