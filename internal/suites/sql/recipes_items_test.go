@@ -3,6 +3,7 @@ package sql_test
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -38,8 +39,11 @@ func TestWithItemsReportsWhyItsLockEnded(t *testing.T) {
 
 		// withItems does not extend its leases, so they expire after the default TTL.
 		require.NoError(t, transfer(finishInTime))
-		require.ErrorIs(t, transfer(outlastLease), redlock.ErrExpired)
-		require.ErrorIs(t, transfer(loseOneLock), redlock.ErrLost)
+		expired, lost := transfer(outlastLease), transfer(loseOneLock)
+
+		require.ErrorIs(t, expired, redlock.ErrExpired)
+		require.ErrorIs(t, lost, redlock.ErrLost)
+		require.NotErrorIs(t, errors.Join(expired, lost), context.Canceled, "a caller would mistake it for a shutdown")
 	})
 }
 
