@@ -165,3 +165,9 @@ func TestRunRefusesConflictingFlagsBeforeItLooksForTheCommand(t *testing.T) {
 		})
 	}
 }
+
+func TestUnlockAndReleaseSuggestRevoke(t *testing.T) {
+	for _, line := range []string{"unlock", "release", "unlock report", "release --key report"} {
+		execute(nil, strings.Fields(line)...).assertExit(t, exitUsage, "Did you mean this?", "revoke")
+	}
+}
