@@ -232,11 +232,11 @@ func TestReportsExitWith70IfTheirOutputFails(t *testing.T) {
 
 func TestReadAndWriteExitWith74IfTheirStreamFails(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "report")
-	env := withToken("33")                       // any token will do
-	execute(env, "write", path).assertExit(t, 0) // execute supplies "input\n" as the standard input
+	env := withToken("33")                                    // any token will do
+	execute(env, "write", path, "--", "cat").assertExit(t, 0) // execute supplies "input\n" as the standard input
 
 	executeWithBrokenStreams(env, "read", path).assertExit(t, exitFileError, "no space left")
-	executeWithBrokenStreams(env, "write", path).assertExit(t, exitFileError, "unexpected EOF")
+	executeWithBrokenStreams(env, "write", path, "--", "cat").assertExit(t, exitFileError, "unexpected EOF")
 	assertFile(t, path, "input\n") // the failed write has changed nothing
 }
 

@@ -20,7 +20,7 @@ func TestWriteKeepsTheFileAfterASignalToItsJob(t *testing.T) {
 	c := startMasters(t, 1)
 
 	scripts := map[string]string{
-		"pipe":    `"$0" child:polite | { trap '' INT; "$0" write report; }`,
+		"pipe":    `"$0" child:polite | { trap '' INT; "$0" write report -- cat; }`,
 		"command": `trap '' INT; "$0" write report -- sh -c '"$0" child:polite; true' "$0"`,
 	}
 	for name, script := range scripts {
@@ -54,7 +54,7 @@ func TestWriteKeepsTheFileAfterASignalToItsJob(t *testing.T) {
 // A write that starts after the signal, here from a trap, has its whole input and must succeed. In the script, $0 is
 // redlock and $1 is the file.
 func TestJobCanSaveItsStateAfterASignal(t *testing.T) {
-	const script = `trap 'echo saved | "$0" write "$1"; exit' TERM; echo started; while :; do sleep 0.05; done`
+	const script = `trap '"$0" write "$1" -- echo saved; exit' TERM; echo started; while :; do sleep 0.05; done`
 	c := startMasters(t, 1)
 	path := filepath.Join(t.TempDir(), "state")
 	p := startRedlock(t, c.env(), "run", "--key", "state", longTTL, "--", "sh", "-c", script, testBinary(t), path)
@@ -72,7 +72,7 @@ func TestDocumentedLeaderLetsATaskFinishItsWrite(t *testing.T) {
 	const worker = `
 		exec 3<&0
 		trap 'echo stopping' TERM INT
-		(trap '' TERM; exec "$0" write "$1" <&3) & task=$!
+		(trap '' TERM; exec "$0" write "$1" -- cat <&3) & task=$!
 		while kill -0 $task 2>/dev/null; do wait $task; done; true`
 	documented := findInGuide(t, `ExecStart=\S+ lead --masters-file \S+ (.*) -- `)
 	tests := map[string]struct {

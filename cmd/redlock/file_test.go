@@ -5,6 +5,7 @@ package main
 import (
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -12,14 +13,23 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// Without a command, redlock write stores its standard input. That input is "input\n" under execute, and empty by
-// default under startRedlock.
+// With the command cat, redlock write stores its standard input, which is "input\n" under execute.
 
 // withToken returns an environment that contains only this fencing token. In these tests, 33 is usually a stale
 // holder's token, and 34 its successor's.
 func withToken(token string) []string { return []string{tokenVar + "=" + token} }
+
+// onPath returns the arguments that read a file, or that write the standard input to it.
+func onPath(command, path string) []string {
+	if command == "write" {
+		return []string{command, path, "--", "cat"}
+	}
+	return []string{command, path}
+}
 
 // assertFile checks the contents of a file.
 func assertFile(t *testing.T, path, want string) {
@@ -35,8 +45,8 @@ func TestReadAndWriteHaveAStatusForEachOutcome(t *testing.T) {
 
 	// A read records its token even if the file does not exist yet.
 	execute(withToken("34"), "read", path).assertExit(t, exitNoFile, "no such file")
-	execute(withToken("33"), "write", path).assertExit(t, exitStale, "33 is below 34")
-	execute(withToken("34"), "write", path).assertExit(t, 0)
+	execute(withToken("33"), "write", path, "--", "cat").assertExit(t, exitStale, "33 is below 34")
+	execute(withToken("34"), "write", path, "--", "cat").assertExit(t, 0)
 
 	// The next holder reads what was written, which makes token 34 stale in turn.
 	execute(withToken("35"), "read", path).assertExit(t, 0, "input\n")
@@ -50,37 +60,37 @@ func TestReadAndWriteRefuseASecondHolderOfAToken(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "report")
 	withHolder := func(holder string) []string { return append(withToken("34"), "REDLOCK_HOLDER="+holder) }
 	first, second := withHolder("34-0123456789abcdef"), withHolder("34-fedcba9876543210")
-	execute(first, "write", path).assertExit(t, 0)
+	execute(first, "write", path, "--", "cat").assertExit(t, 0)
 
 	for _, command := range []string{"read", "write"} {
-		got := execute(second, command, path)
+		got := execute(second, onPath(command, path)...)
 
 		got.assertExit(t, exitStale, "another holder has already used 34")
 		assert.NotContains(t, got.stderr, "larger")
 		assert.Empty(t, got.stdout)
 
-		execute(first, command, path).assertExit(t, 0)
-		execute(withToken("34"), command, path).assertExit(t, 0)
+		execute(first, onPath(command, path)...).assertExit(t, 0)
+		execute(withToken("34"), onPath(command, path)...).assertExit(t, 0)
 		// An inner run of an earlier release replaces the token, but passes the outer holder on.
-		execute(withHolder("33-fedcba9876543210"), command, path).assertExit(t, 0)
+		execute(withHolder("33-fedcba9876543210"), onPath(command, path)...).assertExit(t, 0)
 	}
 }
 
 func TestReadAndWriteKeepTheFileAfterAnInvalidCall(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "report")
-	execute(withToken("35"), "write", path).assertExit(t, 0)
+	execute(withToken("35"), "write", path, "--", "cat").assertExit(t, 0)
 
 	folder, inMissingFolder := filepath.Dir(path), path+".d/report"
 	for _, command := range []string{"read", "write"} {
 		t.Run(command+" without a valid token", func(t *testing.T) {
-			execute(nil, command, path).assertExit(t, exitUsage, tokenVar, "redlock run")
-			execute(withToken("0"), command, path).assertExit(t, exitUsage, "not a fencing token")
+			execute(nil, onPath(command, path)...).assertExit(t, exitUsage, tokenVar, "redlock run")
+			execute(withToken("0"), onPath(command, path)...).assertExit(t, exitUsage, "not a fencing token")
 		})
 
 		t.Run(command+" without a valid file", func(t *testing.T) {
 			execute(withToken("35"), command).assertExit(t, exitUsage)
-			execute(withToken("35"), command, folder).assertExit(t, exitUsage, "not a regular file")
-			execute(withToken("35"), command, inMissingFolder).assertExit(t, exitFileError, "no such file")
+			execute(withToken("35"), onPath(command, folder)...).assertExit(t, exitUsage, "not a regular file")
+			execute(withToken("35"), onPath(command, inMissingFolder)...).assertExit(t, exitFileError, "no such file")
 		})
 	}
 
@@ -89,7 +99,7 @@ func TestReadAndWriteKeepTheFileAfterAnInvalidCall(t *testing.T) {
 
 func TestWriteThatIsStoppedNeitherBlocksNorOverwrites(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "report")
-	p, input := startRedlockWithInputPipe(t, withToken("33"), "write", path)
+	p, input := startRedlockWithInputPipe(t, append(os.Environ(), withToken("33")...), "write", path, "--", "cat")
 
 	// 2 MiB is more than a pipe holds, so this returns only after the file has accepted token 33.
 	_, err := io.WriteString(input, strings.Repeat("late", (2<<20)/len("late")))
@@ -97,7 +107,7 @@ func TestWriteThatIsStoppedNeitherBlocksNorOverwrites(t *testing.T) {
 
 	// The successor would hang here if the stopped process kept the file locked.
 	p.signal(syscall.SIGSTOP)
-	execute(withToken("34"), "write", path).assertExit(t, 0)
+	execute(withToken("34"), "write", path, "--", "cat").assertExit(t, 0)
 
 	// The first write resumes, and must not replace the successor's data.
 	require.NoError(t, input.Close())
@@ -113,7 +123,7 @@ func TestRunPassesOnTheStatusOfAStaleWrite(t *testing.T) {
 		redlock=$0 file=$1
 		"$redlock" write "$file" -- echo first
 		"$redlock" read "$file"
-		"$redlock" write "$file" # blocks until the test closes its input`
+		"$redlock" write "$file" -- cat # blocks until the test closes its input`
 	const largestToken = "9007199254740991" // 2^53 - 1, which exceeds whatever token the job gets
 
 	tests := []struct {
@@ -207,35 +217,111 @@ func TestWriteKeepsTheFileAfterASignalEvenIfItsCommandSucceeds(t *testing.T) {
 	assertFile(t, path, "old")
 }
 
-func TestWriteWarnsIfItsInputEmptiesAFile(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "report")
+// runInShell runs a script in a folder whose file "report" contains "old". The script can call redlock, and has a
+// token. runInShell returns its result and the file's path.
+func runInShell(t *testing.T, script string) (got result, path string) {
+	t.Helper()
+	dir := t.TempDir()
+	path = filepath.Join(dir, "report")
 	require.NoError(t, os.WriteFile(path, []byte("old"), 0o644))
+	require.NoError(t, os.Symlink(testBinary(t), filepath.Join(dir, "redlock")))
+	shell := exec.CommandContext(bounded(t), testenv.Program(t, "bash"), "-c", script)
+	shell.Dir = dir
+	shell.Env = append(os.Environ(), tokenVar+"=33", runAsRedlock+"=1", "PATH="+dir+":"+os.Getenv("PATH"))
 
-	startRedlock(t, withToken("33"), "write", path).wait().assertExit(t, 0, "warning", "now empty")
-
-	// The file is already empty, so a second write does not warn.
-	startRedlock(t, withToken("33"), "write", path).wait().assertSilentExit(t, 0)
+	output, _ := shell.CombinedOutput()
+	return result{args: shell.Args, status: shell.ProcessState.ExitCode(), stderr: string(output)}, path
 }
 
-// Readers share a token, so the file cannot keep them from overwriting each other's data.
-func TestWriteWarnsOnlyUnderASharedLock(t *testing.T) {
-	env := append(startMasters(t, 1).env(), sharedVar+"=1") // as if inherited from an outer run
-	path := filepath.Join(t.TempDir(), "report")
-
-	tests := []struct {
-		name, flag  string
-		wantWarning bool
-	}{
-		{name: "shared lock", flag: "--shared", wantWarning: true},
-		{name: "exclusive lock", flag: "--shared=false", wantWarning: false},
+func TestWriteRefusesAnInputWhoseEndProvesNothing(t *testing.T) {
+	scripts := map[string]string{
+		"a failed producer":    `{ echo half; exit 1; } | redlock write report`,
+		"a killed producer":    `sh -c 'echo half; kill -KILL $$' | redlock write report`,
+		"a FIFO":               `mkfifo fifo; echo half >fifo & redlock write report <fifo`,
+		"process substitution": `redlock write report < <(echo half; exit 1)`,
+		"/dev/null":            `redlock write report </dev/null`,
+		"a closed input":       `redlock write report <&-`,
 	}
-	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) {
-			r := startRedlock(t, env,
-				"run", "--key", "report", longTTL, tt.flag, "--", testBinary(t), "write", path).wait()
+	for name, script := range scripts {
+		t.Run(name, func(t *testing.T) {
+			got, path := runInShell(t, script)
 
-			r.assertExit(t, 0)
-			assertContainsIf(t, tt.wantWarning, r.stderr, "do not use --shared")
+			got.assertExit(t, exitUsage, "redlock write report -- COMMAND")
+			assertFile(t, path, "old")
+		})
+	}
+
+	t.Run("a socket", func(t *testing.T) {
+		path := fileWith(t, "old")
+		ends, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM, 0)
+		require.NoError(t, err)
+		require.NoError(t, syscall.Close(ends[1]))
+		socket := os.NewFile(uintptr(ends[0]), "socket")
+		defer socket.Close()
+
+		status := run([]string{"write", path}, withToken("33"), socket, io.Discard, io.Discard)
+
+		assert.Equal(t, exitUsage, status)
+		assertFile(t, path, "old")
+	})
+}
+
+func TestWriteCopiesARegularFile(t *testing.T) {
+	got, path := runInShell(t, `echo new >draft && redlock write report <draft`)
+
+	got.assertSilentExit(t, 0)
+	assertFile(t, path, "new\n")
+}
+
+func TestWriteAdvisesFormsThatWork(t *testing.T) {
+	refusal, _ := runInShell(t, `echo new | redlock write report`)
+	advice := testenv.NewPage(t, "the refusal", refusal.stderr)
+	command := advice.Find(`(redlock write report -- COMMAND)`)
+	pipeline := advice.Find(`(redlock write report -- bash .*)`)
+	text := advice.Find(`(redlock write report -- cat)`)
+
+	tests := map[string]struct {
+		script, want string
+		status       int
+	}{
+		"a command":         {script: strings.Replace(command, "COMMAND", "echo new", 1), want: "new\n"},
+		"a failed command":  {script: strings.Replace(command, "COMMAND", "false", 1), want: "old", status: 1},
+		"a pipeline":        {script: strings.Replace(pipeline, "A | B", "echo new | cat", 1), want: "new\n"},
+		"a failed pipeline": {script: strings.Replace(pipeline, "A | B", "false | cat", 1), want: "old", status: 1},
+		"a here-document":   {script: text + " <<END\nnew\nEND", want: "new\n"},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			got, path := runInShell(t, tt.script)
+
+			got.assertExit(t, tt.status)
+			assertFile(t, path, tt.want)
+		})
+	}
+}
+
+// Readers share a token, so the file cannot keep them from overwriting each other's data. The token is that of the
+// innermost run.
+func TestWriteRefusesTheTokenOfAReader(t *testing.T) {
+	masters := fileWith(t, strings.Join(startMasters(t, 1).urls(), "\n"))
+	run := "redlock run " + longTTL + " --masters-file " + shellWord(masters)
+	reader, writer := run+" --key catalog --shared -- ", run+" --key report -- "
+
+	tests := map[string]struct {
+		runs, want string
+		status     int
+	}{
+		"a reader":                 {runs: reader, want: "old", status: exitUsage},
+		"a reader inside a writer": {runs: writer + reader, want: "old", status: exitUsage},
+		"a writer inside a reader": {runs: reader + writer, want: "new\n"},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			got, path := runInShell(t, tt.runs+"redlock write report -- echo new")
+
+			got.assertExit(t, tt.status)
+			assertContainsIf(t, tt.status != 0, got.stderr, "without --shared")
+			assertFile(t, path, tt.want)
 		})
 	}
 }

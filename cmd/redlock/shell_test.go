@@ -56,11 +56,7 @@ func TestWriteQuotesTheFileNameInItsAdvice(t *testing.T) {
 	t.Chdir(t.TempDir())
 	env := []string{tokenVar + "=1"}
 
-	execute(env, "write", "--", "-a b").assertExit(t, 0)
+	got := execute(env, "write", "--", "-a b")
 
-	// Emptying the file causes a warning with advice.
-	var stderr strings.Builder
-	run([]string{"write", "--", "-a b"}, env, strings.NewReader(""), &stderr, &stderr)
-
-	assert.Contains(t, stderr.String(), "redlock write './-a b' -- COMMAND")
+	got.assertExit(t, exitUsage, "redlock write './-a b' -- COMMAND")
 }
