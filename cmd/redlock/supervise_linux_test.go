@@ -161,8 +161,8 @@ func TestRunFindsADaemonInTheProcOfAnOuterNamespace(t *testing.T) {
 	container := []string{"unshare", "--pid", "--fork", "--kill-child"}
 	c := startMasters(t, 1)
 	needRoot(t, container...)
-	p := startRedlockWith(t, under(container...), c.env(), "run", "--key", "k", shortTTL, "setsid",
-		"sh", "-c", "echo ready; exec sleep 1000")
+	p := startRedlockWith(t, under(container...), c.env(), "run", "--key", "k", shortTTL,
+		"sh", "-c", `exec setsid sh -c "echo ready; exec sleep 1000"`)
 	p.requireLine("ready")
 
 	c.do("SET k other")
