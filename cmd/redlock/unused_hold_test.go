@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
@@ -33,6 +34,7 @@ func dailyRunner(t *testing.T, key string, flags ...string) (*runner, *strings.B
 		minHold: 22 * time.Hour,
 		kind:    kindFlags{slots: 1},
 		cobra:   new(cobra.Command),
+		clock:   clock.Runtime(),
 	}
 	printed := new(strings.Builder)
 	r.cobra.SetErr(printed)
