@@ -340,7 +340,6 @@ func TestSplitGivesEachSentinelOneVoteAndKeepsTheDatabase(t *testing.T) {
 	assert.Equal(t, "m+", g.MasterName)
 	assert.Equal(t, "su", g.Username)
 	assert.Equal(t, "sp", g.Password)
-	assert.False(t, g.EmptyHost)
 
 	assert.Equal(t, "u:p", master.User.String())
 	assert.Equal(t, "/3", master.Path)

@@ -29,7 +29,6 @@ import (
 type Group struct {
 	MasterName string
 	Sentinels  []string // sorted, so that their order in a URL does not matter
-	EmptyHost  bool     // whether the URL omits a Sentinel's host
 
 	// Username and Password are the Sentinel credentials from the URL.
 	Username, Password string

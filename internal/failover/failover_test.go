@@ -140,25 +140,6 @@ func TestConnectAcceptsOnlyCertificatesForTheServerOrASentinel(t *testing.T) {
 	}
 }
 
-func TestGroupOfReadsEmptyHosts(t *testing.T) {
-	tests := map[string]struct {
-		url           string
-		wantSentinels []string
-	}{
-		"only a port":         {url: "redis://:1?master_name=m", wantSentinels: []string{"localhost:1"}},
-		"an empty addr":       {url: "redis://a:1?master_name=m&addr=", wantSentinels: []string{"a:1"}},
-		"only a port in addr": {url: "redis://a:1?master_name=m&addr=:2", wantSentinels: []string{"a:1", "localhost:2"}},
-	}
-	for name, test := range tests {
-		t.Run(name, func(t *testing.T) {
-			g := GroupOf(test.url)
-
-			assert.True(t, g.EmptyHost)
-			assert.Equal(t, test.wantSentinels, g.Sentinels)
-		})
-	}
-}
-
 func TestApplyMarksOptionsAsBelongingToAGroup(t *testing.T) {
 	g, o := newGroup("127.0.0.1:1"), new(redis.Options)
 

@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/internal/dial"
 )
 
 // Parameters lists the query parameters that go-redis accepts only in a URL with master_name.
@@ -26,7 +28,7 @@ const Logins = "the Sentinels' credentials go before the @, and the master's go 
 // password after a mistyped separator, or an unexpanded shell variable.
 var (
 	validName = regexp.MustCompile(`^[^\s\pC?=,;$"'<>]+$`)
-	validAddr = regexp.MustCompile(`^([\pL\d_.-]*|\[[[:xdigit:]:.]+(%\w+)?\]):(\d+)$`)
+	validAddr = regexp.MustCompile(`^([\pL\d_.-]+|\[[[:xdigit:]:.]+(%\w+)?\]):(\d+)$`)
 )
 
 // Split splits a URL in the format of [redis.ParseFailoverURL] into a group and a plain URL holding
@@ -47,7 +49,7 @@ func Split(u *url.URL) (*Group, *url.URL, error) {
 	if u.Scheme == "unix" {
 		return nil, nil, errors.New("has the parameter master_name, which needs redis:// or rediss://")
 	}
-	g := &Group{EmptyHost: u.Hostname() == "", Username: u.User.Username()}
+	g := &Group{Username: u.User.Username()}
 	g.Password, _ = u.User.Password()
 	g.add(u.Hostname(), cmp.Or(u.Port(), "6379"))
 
@@ -97,24 +99,22 @@ func GroupOf(text string) *Group {
 	return g
 }
 
-// add adds a Sentinel to the group. As in go-redis, an empty host means localhost.
+// add adds a Sentinel to the group.
 func (g *Group) add(host, port string) {
-	g.Sentinels = append(g.Sentinels, net.JoinHostPort(cmp.Or(strings.ToLower(host), "localhost"), port))
+	g.Sentinels = append(g.Sentinels, net.JoinHostPort(strings.ToLower(host), port))
 	slices.Sort(g.Sentinels)
 	g.Sentinels = slices.Compact(g.Sentinels)
 }
 
-// addListed adds the Sentinel given by an addr parameter. An empty value only sets g.EmptyHost.
+// addListed adds the Sentinel given by an addr parameter.
 func (g *Group) addListed(addr string) error {
-	if addr == "" {
-		g.EmptyHost = true
-		return nil
+	host, port, err := net.SplitHostPort(addr)
+	if addr == "" || err == nil && host == "" {
+		return fmt.Errorf("has an addr parameter that %w", dial.ErrNoHost)
 	}
-	host, port, _ := net.SplitHostPort(addr)
 	if number, err := strconv.ParseUint(port, 10, 16); err != nil || number == 0 || !validAddr.MatchString(addr) {
 		return fmt.Errorf("%w: each must be a single host:port", invalidValue("addr"))
 	}
-	g.EmptyHost = g.EmptyHost || host == ""
 	g.add(host, port)
 	return nil
 }
