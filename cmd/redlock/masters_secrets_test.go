@@ -99,6 +99,41 @@ func TestStatusWarnsOfAPasswordOnTheCommandLine(t *testing.T) {
 	got.assertExit(t, 0, "warning: every user of this machine can read a password")
 }
 
+func TestRunAndLeadRefuseAPasswordOnTheCommandLine(t *testing.T) {
+	addr := testnet.UnusedAddr(t)
+	group := "redis://" + addr + "?master_name=m"
+	flagsByPlace := map[string][]string{
+		"after a user":         {"--masters", "redis://locks:s3cr3t@" + addr},
+		"without a user":       {"--masters=valkeys://:s3cr3t@" + addr},
+		"for a socket":         {"--masters", "unix://:s3cr3t@" + t.TempDir() + "/socket"},
+		"for Sentinels":        {"--masters", "redis://:s3cr3t@" + addr + "?master_name=m"},
+		"parameter":            {"--masters", group + "&password=s3cr3t"},
+		"overridden parameter": {"--masters", group + "&password=s3cr3t&password="},
+		"first of two flags":   {"--masters", "redis://:s3cr3t@" + addr, "--masters", group},
+		"last of a list":       {"--masters", "quorum=2," + group + ",redis://:s3cr3t@" + addr},
+		"JSON":                 {"--masters", `["` + group + `\u0026password\u003ds3cr3t"]`},
+	}
+	for place, flags := range flagsByPlace {
+		t.Run(place, func(t *testing.T) {
+			for _, command := range []string{"run", "lead"} {
+				args := slices.Concat([]string{command, "--key=k"}, flags, []string{"true"})
+
+				executeWithoutLeak(t, nil, args...).assertExit(t, exitUsage, "password in --masters", "--password-file")
+			}
+		})
+	}
+}
+
+func TestRunAcceptsAPasswordAmongTheJobsArguments(t *testing.T) {
+	c := startMasters(t, 1)
+	masterstest.RequireLogin(t, c.masters, "locker", secret)
+
+	got := execute(nil, "run", "--key=k", longTTL, "--masters", c.urlsAs("locker")[0],
+		"--password-file", fileWith(t, secret), "true", "--masters", c.urlsAs("locker:" + secret)[0])
+
+	got.assertSilentExit(t, 0)
+}
+
 func TestOutputOmitsThePasswordOfAMalformedURL(t *testing.T) {
 	// URLs in which the password looks like another part, and texts that are not URLs.
 	urls := []string{
