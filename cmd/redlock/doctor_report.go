@@ -59,6 +59,12 @@ type report struct {
 	status   int
 }
 
+// These are the summaries of a report without problems.
+const (
+	summaryFine      = "the masters are fine"
+	summaryUnchecked = "locks can be acquired; see the notes for what could not be checked"
+)
+
 // A tolerance gives the number of masters that may fail simultaneously.
 type tolerance struct {
 	// Down is how many masters may be down while locks are still granted.
@@ -146,9 +152,9 @@ func newReport(health redlock.Health, err error, need int) report {
 			r.Summary += "; see the notes for what could not be checked"
 		}
 	case hasNotes:
-		r.Verdict, r.Summary = "fine", "locks can be acquired; see the notes for what could not be checked"
+		r.Verdict, r.Summary = "fine", summaryUnchecked
 	default:
-		r.Verdict, r.Summary = "fine", "the masters are fine"
+		r.Verdict, r.Summary = "fine", summaryFine
 	}
 	return r
 }

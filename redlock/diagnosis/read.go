@@ -1,7 +1,10 @@
 package diagnosis
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -17,6 +20,7 @@ import (
 type view struct {
 	holdings  []*holding
 	answers   map[string]int // per key, how many masters reported its value or its absence
+	failures  map[int]error  // by master index, why a key could not be read
 	runIDs    []uint16       // hashes of the known run_ids
 	lastStart time.Time      // most recent start time of any master, to within a second
 }
@@ -57,8 +61,9 @@ func (l *List) read(ctx context.Context, keys []string) view {
 		pipe.Exec(ctx) // errors are checked per command
 		return replies
 	}
-	v := view{answers: map[string]int{}}
-	for master, replies := range askEach(ctx, l, readKeys) {
+	all := askEach(ctx, l, readKeys)
+	v := view{answers: map[string]int{}, failures: silent(l, all)}
+	for master, replies := range all {
 		if replies.info == nil { // askEach skipped an unreachable master
 			continue
 		}
@@ -68,7 +73,9 @@ func (l *List) read(ctx context.Context, keys []string) view {
 			v.runIDs = append(v.runIDs, transport.Hash(m.RunID))
 		}
 		for i, cmd := range replies.keys {
-			if fields, err := cmd.StringSlice(); err == nil && len(fields) == 5 {
+			if fields, err := cmd.StringSlice(); err != nil {
+				v.failures[master] = err
+			} else if len(fields) == 5 {
 				v.add(master, m.Uptime, keys[i], fields)
 			}
 		}
@@ -125,8 +132,8 @@ const (
 
 // sampleScript scans one page of counters and returns the next cursor, followed by the
 // corresponding lock keys that have an expiry. It runs only commands that the user is known to be
-// permitted, because a denial would appear in ACL LOG.
-const sampleScript = `if not (redis.acl_check_cmd and redis.acl_check_cmd('SCAN', '0')) then return {'0'} end
+// permitted, because a denial would appear in ACL LOG. If it cannot scan, it returns nothing.
+const sampleScript = `if not (redis.acl_check_cmd and redis.acl_check_cmd('SCAN', '0')) then return {} end
 local page = redis.call('SCAN', ARGV[1], 'MATCH', '*:fence', 'COUNT', 1000)
 local found = {page[1]}
 for _, counter in ipairs(page[2]) do
@@ -136,27 +143,58 @@ for _, counter in ipairs(page[2]) do
 end
 return found`
 
-// sample returns the keys of some locks in use, if the user is permitted to scan for them.
-func (l *List) sample(ctx context.Context) (keys []string) {
-	scan := func(ctx context.Context, client redis.UniversalClient) (found []string) {
-		cursor := "0"
-		for range maxSamplePages {
-			page, _ := client.Eval(ctx, sampleScript, nil, cursor).StringSlice()
-			if len(page) == 0 {
-				break
-			}
-			cursor = page[0]
-			found = append(found, page[1:]...)
-			if cursor == "0" || len(found) >= maxSample {
-				break
-			}
+// ErrCannotScan is the reason why a search without lock names did not begin on a master.
+var ErrCannotScan = errors.New("requires +scan and Redis 7 or later")
+
+var errSampleLimit = fmt.Errorf("it gave up after %d,000 keys or %d locks; name your locks with --key",
+	maxSamplePages, maxSample)
+
+// sample returns the keys of some locks in use and, by master index, why there may be others.
+func (l *List) sample(ctx context.Context) (keys []string, incomplete map[int]error) {
+	all := askEach(ctx, l, sampleMaster)
+	incomplete = silent(l, all)
+	for master, s := range all {
+		keys = append(keys, s.keys...)
+		incomplete[master] = s.err
+	}
+	return slices.Compact(slices.Sorted(slices.Values(keys))), incomplete
+}
+
+// A masterSample holds the locks found on one master, and the reason if there may be others.
+type masterSample struct {
+	keys []string
+	err  error
+}
+
+func sampleMaster(ctx context.Context, client redis.UniversalClient) masterSample {
+	var found []string
+	cursor := "0"
+	for range maxSamplePages {
+		page, err := client.Eval(ctx, sampleScript, nil, cursor).StringSlice()
+		if len(page) == 0 {
+			return masterSample{found, cmp.Or(err, ErrCannotScan)}
 		}
-		return found[:min(len(found), maxSample)]
+		cursor = page[0]
+		found = append(found, page[1:]...)
+		if len(found) > maxSample {
+			return masterSample{found[:maxSample], errSampleLimit}
+		}
+		if cursor == "0" {
+			return masterSample{found, nil}
+		}
 	}
-	for _, found := range askEach(ctx, l, scan) {
-		keys = append(keys, found...)
+	return masterSample{found, errSampleLimit}
+}
+
+// silent returns an error for each master that is missing from the results of askEach.
+func silent[T any](l *List, results map[int]T) map[int]error {
+	errs := map[int]error{}
+	for master := range l.servers {
+		if _, answered := results[master]; !answered {
+			errs[master] = errors.New("no answer in time")
+		}
 	}
-	return slices.Compact(slices.Sorted(slices.Values(keys)))
+	return errs
 }
 
 // askEach calls ask concurrently for each master and returns the results that arrive in time, by
