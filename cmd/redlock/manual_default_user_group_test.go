@@ -10,6 +10,9 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 // These tests follow "The default user" in masters-reference.md on a running Sentinel group, whose replicas and
@@ -39,7 +42,9 @@ func TestDefaultUsersFirstStepRepairsAGroupThatSkippedIt(t *testing.T) {
 	t.Parallel()
 	g := startGroupWithoutPassword(t)
 	changes := g.documentedChanges()
-	firstOfSecondStep := slices.IndexFunc(changes, func(c groupChange) bool { return strings.HasPrefix(c.text, "ACL") })
+	firstOfSecondStep := slices.IndexFunc(changes, func(c groupChange) bool {
+		return strings.HasPrefix(c.text, "ACL SETUSER default")
+	})
 	applyEverywhere(changes[firstOfSecondStep:]...)
 	g.dropLinks()
 	g.awaitRefusedReplica()
@@ -58,7 +63,8 @@ func TestDefaultUserStepsBreakAGroupIfAPreparationIsLeftOut(t *testing.T) {
 		await      func(*groupWithUsers)
 	}{
 		"SENTINEL SET":          {await: (*groupWithUsers).awaitRefusedSentinel},
-		"CONFIG SET masteruser": {stopBefore: "ACL SETUSER", await: (*groupWithUsers).awaitRefusedReplica},
+		"CONFIG SET masteruser": {stopBefore: "ACL SETUSER default", await: (*groupWithUsers).awaitRefusedReplica},
+		"ACL SETUSER replica":   {await: (*groupWithUsers).awaitRefusedReplica},
 		"CONFIG SET masterauth": {await: (*groupWithUsers).awaitRefusedReplica},
 		"masterauth":            {restarts: true, await: (*groupWithUsers).awaitRefusedReplica},
 	}
@@ -85,6 +91,39 @@ func TestDefaultUserStepsBreakAGroupIfAPreparationIsLeftOut(t *testing.T) {
 	}
 }
 
+func TestReplacingRequirepassHidesThePasswordAndKeepsAGroupAvailable(t *testing.T) {
+	t.Parallel()
+	g := startGroupWithLogins(t, "requirepass ADMIN_PASSWORD\nmasterauth ADMIN_PASSWORD\n",
+		"sentinel auth-pass mymaster ADMIN_PASSWORD\n")
+	running := g.connect()
+	steps := g.stepsOf("Replacing requirepass")
+
+	applyEverywhere(g.changesIn(g.stepsOf("A user for the replicas"))...)
+	for _, s := range g.servers() {
+		prompt := s.admin.Conn()
+		for _, command := range steps.FindAll(`(?m)^ {7}(.+)`) {
+			args := masterstest.Words(command)
+			if i := slices.Index(args, any(`""`)); i >= 0 {
+				args[i] = ""
+			}
+			require.NoError(t, prompt.Do(bounded(t), args...).Err(), command)
+		}
+		require.NoError(t, prompt.Close())
+		editConfig(`requirepass .*`, steps.Code("user default"))(s)
+
+		s.assertHidesAdminPassword()
+		require.ErrorContains(t, s.anonymous().Ping(bounded(t)).Err(), "NOAUTH")
+	}
+	g.dropLinks()
+	g.awaitLinks("the steps")
+	g.assertLockingWorks(running)
+
+	g.requireRestartsAndFailoverWork()
+	for _, s := range g.servers() {
+		s.assertHidesAdminPassword()
+	}
+}
+
 // A groupWithUsers is a Sentinel group whose master and replicas also have the user admin, whom the steps do not affect.
 type groupWithUsers struct {
 	*documentedGroup
@@ -94,15 +133,22 @@ type groupWithUsers struct {
 // startGroupWithoutPassword starts the group of one-redis.md, but with defaultUserWithoutPassword.
 func startGroupWithoutPassword(t *testing.T) *groupWithUsers {
 	t.Helper()
+	return startGroupWithLogins(t, defaultUserWithoutPassword+"\n", "")
+}
+
+// startGroupWithLogins starts the group of one-redis.md, but with these lines in place of those for the
+// administrator and the replicas.
+func startGroupWithLogins(t *testing.T, serverLines, sentinelLines string) *groupWithUsers {
+	t.Helper()
 	g := &groupWithUsers{documentedGroup: &documentedGroup{t: t, master: newDocumentedServer(t)}}
 	g.replicas = []*documentedServer{newDocumentedServer(t), newDocumentedServer(t)}
-	adminPasswords := regexp.MustCompile(`(?m)^.*ADMIN_PASSWORD\n`)
+	logins := regexp.MustCompile(`(?m)^.*(ADMIN_PASSWORD|REPLICA_PASSWORD|masteruser).*\n`)
 	adapt := func(config string) string {
-		return strings.ReplaceAll(adminPasswords.ReplaceAllString(config, ""), "10.0.0.1 6379", hostAndPort(g.master.addr))
+		return strings.ReplaceAll(logins.ReplaceAllString(config, ""), "10.0.0.1 6379", hostAndPort(g.master.addr))
 	}
 
-	replicaConfig := defaultUserWithoutPassword + "\n" + adminUser + "repl-diskless-sync-delay 0\n" +
-		adapt(configInPage(t, "masters.md", "bind")+configInPage(t, "one-redis.md", "masterauth"))
+	replicaConfig := serverLines + adminUser + "repl-diskless-sync-delay 0\n" +
+		adapt(configInPage(t, "masters.md", "bind")+configInPage(t, "one-redis.md", "user replica"))
 	masterConfig, _, _ := strings.Cut(replicaConfig, "replicaof")
 	for _, s := range g.servers() {
 		s.useAdminUser()
@@ -113,7 +159,7 @@ func startGroupWithoutPassword(t *testing.T) *groupWithUsers {
 	}
 	g.awaitLinks("the start")
 
-	sentinelConfig := adapt(configInPage(t, "one-redis.md", "port")) + shortFailoverTimeout
+	sentinelConfig := adapt(configInPage(t, "one-redis.md", "port")) + sentinelLines + shortFailoverTimeout
 	for range 3 {
 		s := newDocumentedServer(t)
 		s.admin = s.anonymous()
@@ -134,16 +180,28 @@ type groupChange struct {
 	apply   func(*documentedServer)
 }
 
-// documentedChanges returns the commands and edits of the steps, in the page's order.
-func (g *groupWithUsers) documentedChanges() (changes []groupChange) {
-	steps := readPage(g.t, "docs/operate/masters-reference.md").Section("The default user")
+// documentedChanges returns the commands and edits of "The default user", in the page's order.
+func (g *groupWithUsers) documentedChanges() []groupChange {
+	steps := g.stepsOf("The default user")
+	steps.Text = strings.Replace(steps.Text, "#a-user-for-the-replicas", g.stepsOf("A user for the replicas").Text, 1)
+	return g.changesIn(steps)
+}
+
+// stepsOf returns a section of masters-reference.md without its introduction.
+func (g *groupWithUsers) stepsOf(section string) testenv.Page {
+	steps := readPage(g.t, "docs/operate/masters-reference.md").Section(section)
 	_, steps.Text, _ = strings.Cut(steps.Text, "\n1. ")
-	for _, text := range steps.FindAll("`((?:SENTINEL SET|CONFIG SET|ACL SETUSER|masterauth|>|~)[^`]*)`") {
+	return steps
+}
+
+func (g *groupWithUsers) changesIn(steps testenv.Page) (changes []groupChange) {
+	const change = "`((?:SENTINEL SET|CONFIG SET|ACL SETUSER|user replica|masteruser|masterauth|>|~)[^`]*)`"
+	for _, text := range steps.FindAll(change) {
 		change := groupChange{text: text, servers: g.servers(), apply: func(s *documentedServer) { s.do(text) }}
 		switch {
 		case strings.HasPrefix(text, "SENTINEL"):
 			change.servers = g.sentinels
-		case strings.HasPrefix(text, "masterauth"):
+		case strings.HasPrefix(text, "master"), strings.HasPrefix(text, "user"): // a setting's last line counts
 			change.apply = editConfig(`\z`, "\n"+text+"\n")
 		case strings.HasPrefix(text, ">"):
 			change.apply = editConfig(`nopass`, text)
@@ -176,6 +234,7 @@ func applyEverywhere(changes ...groupChange) {
 func (g *groupWithUsers) dropLinks() {
 	for _, s := range g.servers() {
 		s.do("CLIENT KILL USER default")
+		s.do("CLIENT KILL TYPE replica")
 	}
 }
 
@@ -224,7 +283,5 @@ func (g *groupWithUsers) requireRestartsAndFailoverWork() {
 
 	// The former master rejoins as a replica.
 	g.master.startFromFiles()
-	eventually(g.t, "the former master follows the new one", func() bool {
-		return strings.Contains(g.master.do("INFO replication"), "master_link_status:up")
-	})
+	g.master.awaitLinkToMaster()
 }

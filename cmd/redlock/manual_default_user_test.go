@@ -31,14 +31,26 @@ var replaysAsDefaultUser = map[string]bool{
 func TestRestartKeepsALockWithTheDocumentedDefaultUser(t *testing.T) {
 	t.Parallel()
 	permissions := readPage(t, "docs/operate/masters.md").Section("Permissions")
-	for _, state := range []string{"on", "off"} {
+	lines := map[string]string{
+		"on":  readPage(t, "docs/operate/masters.md").Section("Settings").Find(`    (user default .*)`),
+		"off": permissions.Code("user default off"),
+	}
+	for state, line := range lines {
 		inEachUserFile(t, state, func(t *testing.T, m *masterWithUsers) {
-			m.startWith(permissions.Code("user default " + state))
+			m.startWith(line)
 			m.holdLock()
 
 			m.restart()
 
 			m.assertKeptLock(true)
+			m.assertHidesAdminPassword()
+
+			// The same holds once the server has written the file itself.
+			m.saveUsers()
+			m.restart()
+
+			m.assertKeptLock(true)
+			m.assertHidesAdminPassword()
 		})
 	}
 }
@@ -156,7 +168,7 @@ func (m *masterWithUsers) startWith(defaultUser string) {
 // writeUsers writes the server's files, with this line for the default user.
 func (m *masterWithUsers) writeUsers(defaultUser string) {
 	m.t.Helper()
-	config := configInPage(m.t, "masters.md", "bind")
+	config := regexp.MustCompile(`user default .*\n`).ReplaceAllString(configInPage(m.t, "masters.md", "bind"), "")
 	locksUser := regexp.MustCompile(`user locks .*\n`).FindString(config)
 	users := locksUser + defaultUser + "\n" + adminUser
 	if m.hasACLFile {

@@ -3,6 +3,8 @@
 package main
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"net"
 	"os"
 	"os/exec"
@@ -81,11 +83,13 @@ func TestDocumentedSentinelGroupGrantsLocksAfterItsMasterDies(t *testing.T) {
 	password := fileWith(t, "PASSWORD\n")
 
 	// Start the manual's three Sentinels, and put their real addresses into its URL.
+	var sentinels []*documentedServer
 	for _, name := range []string{"s1", "s2", "s3"} {
 		s := newDocumentedServer(t)
 		s.start(sentinelConfig, "--sentinel")
 		url = strings.Replace(url, name+":26379", s.addr, 1)
 		s.requireFailoverRefused()
+		sentinels = append(sentinels, s)
 	}
 
 	eventually(t, "doctor accepts the group", func() bool {
@@ -98,6 +102,62 @@ func TestDocumentedSentinelGroupGrantsLocksAfterItsMasterDies(t *testing.T) {
 	fullURL := strings.Replace(url, "locks@", "locks:PASSWORD@", 1) + "&password=PASSWORD" // needs no password file
 
 	execute(envWith(fullURL), "run", "--key=report", "--wait=100s", longTTL, "true").assertExit(t, 0)
+
+	// The Sentinels have made the replicas rewrite their files, and will make the former master a replica.
+	master.startFromFiles()
+	master.awaitLinkToMaster()
+	for _, s := range slices.Concat(master.replicas, sentinels, []*documentedServer{master}) {
+		s.assertHidesAdminPassword()
+	}
+}
+
+func TestDocumentedReplicaFollowsItsMasterThroughRestarts(t *testing.T) {
+	t.Parallel()
+	master, _ := startReplicatedMaster(t)
+	replica := master.replicas[0]
+	env := envWith("redis://locks:PASSWORD@" + master.addr)
+
+	for _, s := range []*documentedServer{replica, master} {
+		s.do("CONFIG REWRITE")
+		s.restart()
+		s.assertHidesAdminPassword()
+	}
+	execute(env, "run", "--key=report", "--wait=100s", longTTL, "--min-hold=1h", "true").assertExit(t, 0)
+
+	eventually(t, "the replica has the lock", func() bool { return replica.admin.Exists(bounded(t), "report").Val() == 1 })
+}
+
+func (s *documentedServer) awaitLinkToMaster() {
+	s.t.Helper()
+	eventually(s.t, "the server follows a master", func() bool {
+		return strings.Contains(s.admin.Info(bounded(s.t), "replication").Val(), "master_link_status:up")
+	})
+}
+
+// assertHidesAdminPassword checks that the user locks finds the administrator's password, or its hash, in no
+// reply. Its other commands read only keys, channels and the time.
+func (s *documentedServer) assertHidesAdminPassword() {
+	t := s.t
+	t.Helper()
+	user := redis.NewClient(&redis.Options{Addr: s.addr, Username: "locks", Password: "PASSWORD", ReadTimeout: noTimeout})
+	defer user.Close()
+	require.NoError(t, user.Ping(bounded(t)).Err())
+	hash := fmt.Sprintf("%x", sha256.Sum256([]byte("ADMIN_PASSWORD")))
+	commands := []string{
+		"CONFIG GET *", "CONFIG GET requirepass", "CONFIG GET masterauth", "INFO everything", "HELLO",
+		"ACL LIST", "ACL GETUSER default", "SLOWLOG GET 128",
+		"SENTINEL MASTER mymaster", "SENTINEL REPLICAS mymaster", "SENTINEL SENTINELS mymaster",
+	}
+	for _, command := range commands {
+		direct := masterstest.Words(command)
+		inScript := append([]any{"EVAL", "return redis.call(unpack(ARGV))", 0}, direct...)
+		for _, args := range [][]any{direct, inScript} {
+			reply := fmt.Sprint(user.Do(bounded(t), args...).Result())
+
+			assert.False(t, strings.Contains(reply, "ADMIN_PASSWORD"), "%v shows the password", args)
+			assert.False(t, strings.Contains(reply, hash), "%v shows the password's hash", args)
+		}
+	}
 }
 
 // requireFailoverRefused checks that neither an anonymous client nor the lock user may force a failover.
@@ -129,12 +189,15 @@ func startReplicatedMaster(t *testing.T) (master *documentedServer, sentinelConf
 	master = newDocumentedServer(t)
 	onThisMachine := strings.NewReplacer("10.0.0.1 6379", hostAndPort(master.addr)).Replace
 	replicaConfig := configInPage(t, "masters.md", "bind") +
-		onThisMachine(configInPage(t, "one-redis.md", "masterauth"))
+		onThisMachine(configInPage(t, "one-redis.md", "user replica"))
 	masterConfig, _, _ := strings.Cut(replicaConfig, "replicaof")
 
-	master.start(masterConfig, "--repl-diskless-sync-delay", "0")
+	const syncAtOnce = "repl-diskless-sync-delay 0\n"
+	master.start(syncAtOnce + masterConfig)
 	for range 2 {
-		newDocumentedServer(t).start(replicaConfig, "--repl-diskless-sync-delay", "0")
+		replica := newDocumentedServer(t)
+		replica.start(syncAtOnce + replicaConfig)
+		master.replicas = append(master.replicas, replica)
 	}
 	eventually(t, "the replicas follow", func() bool {
 		return strings.Count(master.do("INFO replication"), "state=online") == 2
@@ -157,7 +220,8 @@ type documentedServer struct {
 	addr, folder string
 	admin        *redis.Client
 	process      *child.Process
-	logFile      string // of the latest start
+	logFile      string              // of the latest start
+	replicas     []*documentedServer // set by startReplicatedMaster
 }
 
 // newDocumentedServer reserves a port and a folder for a server, but does not start it.

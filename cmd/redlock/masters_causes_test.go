@@ -100,12 +100,14 @@ func TestCommandsNameProtectedMode(t *testing.T) {
 			assert.Contains(t, got.output(), "is in protected mode", got.String())
 		}
 	}
-	executeDoctor(envWith(remote), "--json").assertExit(t, exitCritical, `"unreachable"`, protectedAdvice)
+	doctor := executeDoctor(envWith(remote), "--json")
+	doctor.assertExit(t, exitCritical)
+	assert.Equal(t, []string{protectedAdvice}, remediesFor(t, doctor, redlock.FindingUnreachable))
 
 	// The remedy works.
 	admin := redis.NewClient(&redis.Options{Addr: local})
 	defer admin.Close()
-	require.NoError(t, admin.ConfigSet(bounded(t), "requirepass", secret).Err())
+	require.NoError(t, admin.ACLSetUser(bounded(t), "default", ">"+secret).Err())
 	execute(envWith("redis://:"+secret+"@"+remote), "run", "--key=k", "true").assertExit(t, 0)
 }
 

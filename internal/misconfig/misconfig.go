@@ -15,7 +15,7 @@ import (
 // go-redis continues its handshake after any error that is a reply.
 var (
 	ErrProtectedMode = errors.New("is in protected mode, so it refuses clients on other machines until it has a password; " +
-		"set requirepass on the server, and give this client the password")
+		"give the server's default user a password, and let this client log in")
 	ErrProtectedSentinel = errors.New("this Sentinel is in protected mode, so it refuses clients on other machines until it has a password; " +
 		"set the same requirepass on every Sentinel, and put :PASSWORD@ before the host in the URL")
 )
