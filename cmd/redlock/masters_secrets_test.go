@@ -116,7 +116,8 @@ func TestRunAndLeadRefuseAPasswordOnTheCommandLine(t *testing.T) {
 	for place, flags := range flagsByPlace {
 		t.Run(place, func(t *testing.T) {
 			for _, command := range []string{"run", "lead"} {
-				args := slices.Concat([]string{command, "--key=k"}, flags, []string{"true"})
+				// With a job that exists, a lead that accepted the password would wait forever.
+				args := slices.Concat([]string{command, "--key=k"}, flags, []string{"no-such-job"})
 
 				executeWithoutLeak(t, nil, args...).assertExit(t, exitUsage, "password in --masters", "--password-file")
 			}
