@@ -124,7 +124,9 @@ func TestDocumentedReplicaFollowsItsMasterThroughRestarts(t *testing.T) {
 	}
 	execute(env, "run", "--key=report", "--wait=100s", longTTL, "--min-hold=1h", "true").assertExit(t, 0)
 
-	eventually(t, "the replica has the lock", func() bool { return replica.admin.Exists(bounded(t), "report").Val() == 1 })
+	eventually(t, "the replica has the lock", func() bool {
+		return replica.admin.Exists(bounded(t), "report").Val() == 1
+	})
 }
 
 func (s *documentedServer) awaitLinkToMaster() {
@@ -139,7 +141,9 @@ func (s *documentedServer) awaitLinkToMaster() {
 func (s *documentedServer) assertHidesAdminPassword() {
 	t := s.t
 	t.Helper()
-	user := redis.NewClient(&redis.Options{Addr: s.addr, Username: "locks", Password: "PASSWORD", ReadTimeout: noTimeout})
+	user := redis.NewClient(&redis.Options{
+		Addr: s.addr, Username: "locks", Password: "PASSWORD", ReadTimeout: noTimeout,
+	})
 	defer user.Close()
 	require.NoError(t, user.Ping(bounded(t)).Err())
 	hash := fmt.Sprintf("%x", sha256.Sum256([]byte("ADMIN_PASSWORD")))
