@@ -2,7 +2,6 @@ package keyspace
 
 import (
 	"context"
-	"slices"
 	"strconv"
 	"time"
 
@@ -61,25 +60,4 @@ func ReadUses(ctx context.Context, client *redis.Client, counters []string) (use
 		}
 	}
 	return uses, nil
-}
-
-// CommonCounters returns the counters present in both databases. It scans at most maxPages pages of
-// theirs.
-func CommonCounters(ctx context.Context, ours, theirs *redis.Client, maxPages int) (common []string, err error) {
-	for scan, page := Counters(theirs), 0; !scan.Done() && page < maxPages; page++ {
-		keys, err := scan.Next(ctx)
-		if err != nil {
-			return nil, err
-		}
-		uses, err := ReadUses(ctx, ours, keys)
-		if err != nil {
-			return nil, err
-		}
-		for _, u := range uses {
-			if u.Counted {
-				common = append(common, u.Counter)
-			}
-		}
-	}
-	return slices.Compact(common), nil
 }
