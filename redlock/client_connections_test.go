@@ -107,7 +107,7 @@ func TestClientLeavesADemotedMaster(t *testing.T) {
 	forEachKindOfClient(t, func(t *testing.T, c *cluster, newRedis redisClientFactory) {
 		subscribed := func(i int) bool { return len(c.direct[i].PubSubChannels(bounded(t), "quorumlock:*").Val()) > 0 }
 		o, move := movingAddress(c)
-		client := newClient(t, list(newRedis(o)))
+		client := newClient(t, list(newRedis(o)), redlock.WithRejoinDelay(0)) // the successor has just started
 
 		// A caller that waits for a held lock makes the client subscribe to releases.
 		c.set("held", "rival")

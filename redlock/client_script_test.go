@@ -32,7 +32,7 @@ func TestScriptErrorNamesItsFileAndLine(t *testing.T) {
 		"grant":                    {file: "grant.lua", line: "local counter, "},
 		"run":                      {file: "run.lua", line: "for i, r in "},
 		"run, wrapped client":      {file: "run.lua", line: "for i, r in ", wrapped: true},
-		"identify, wrapped client": {file: "identify.lua", line: "local role = ", wrapped: true},
+		"identify, wrapped client": {file: "identify.lua", line: "local details = ", wrapped: true},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -79,7 +79,7 @@ func TestAcquireCountsServersThatDoNotReportTheirIdentity(t *testing.T) {
 	acquireExtendRelease(t, c.client(redlock.WithQuorum(3)), "lock")
 }
 
-// The client sends two INFO commands whenever it takes a connection from the pool. That happens at
+// The client sends one INFO command whenever it takes a connection from the pool. That happens at
 // most twice a second: when the connection is a second old, and when its worker exits.
 func TestAcquireSeldomAsksForTheIdentityOfAMaster(t *testing.T) {
 	c := startMasters(t, 1)
@@ -99,8 +99,8 @@ func TestAcquireSeldomAsksForTheIdentityOfAMaster(t *testing.T) {
 		mustRelease(t, mustAcquire(t, client, "lock"))
 	}
 
-	const initially = 9     // an allowance for starting up and for the first second
-	const perSecond = 2 * 2 // two commands, twice a second
+	const initially = 9 // an allowance for starting up and for the first second
+	const perSecond = 2
 	calls := max(wire.count("info"), infoCalls()-before)
 	limit := initially + perSecond*int(time.Since(start).Seconds())
 	assert.Positive(t, calls)

@@ -67,7 +67,7 @@ var restartsEmpty = injection{
 	amount:   noAmount,
 	apply: func(_ *World, _ *client, m *master, _ time.Duration) string {
 		m.restart()
-		m.store.Clear()
+		m.lackAppendOnlyFile()
 		return "restarts empty"
 	},
 }

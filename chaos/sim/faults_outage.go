@@ -23,7 +23,7 @@ var kills = injection{
 		w.kernel.after(d, nil, func() {
 			if m.down && w.kernel.now >= m.upAt {
 				m.start()
-				m.store.Clear()
+				m.lackAppendOnlyFile()
 				if w.trace != nil { // no event marks the restart
 					w.trace.readKeys(m, "", chaos.FaultDataLoss)
 				}

@@ -200,6 +200,7 @@ func (j *jobs) serve(c *worker) {
 			redlock.WithClock(&c.clock),
 			redlock.WithRandom(c.random),
 			redlock.WithOwner(c.name),
+			redlock.WithRejoinDelay(0), // the formulas count only a delay that j.Options sets
 		}, j.Options...)
 		var err error
 		if c.locks, err = redlock.NewOver(c.masters(), options...); err != nil {

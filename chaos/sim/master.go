@@ -3,6 +3,7 @@ package sim
 import (
 	"time"
 
+	"github.com/quorumlock/quorumlock/internal/rejoin"
 	"github.com/quorumlock/quorumlock/redlock/transport/memory"
 )
 
@@ -42,7 +43,7 @@ func (m *master) reset(journal bool) {
 	m.replication = replication{}
 	m.disk = disk{}
 	m.store.Clear()
-	m.store.Started = longAgo
+	m.store.Started, m.store.Info = longAgo, rejoin.Report{}
 	m.store.Journal(nil)
 	if journal {
 		m.keepJournal()
@@ -79,8 +80,14 @@ func (m *master) start() {
 // restart closes all connections to the master and resets its uptime.
 func (m *master) restart() {
 	m.disconnect()
-	m.store.Started = m.wall()
+	m.store.Restart(m.wall())
 	m.awaitFullSync()
+}
+
+// lackAppendOnlyFile completes a restart without an append-only file, which the master then reports.
+func (m *master) lackAppendOnlyFile() {
+	m.store.Clear()
+	m.store.Info.Volatile = true
 }
 
 // disconnect closes all connections to the master.

@@ -42,7 +42,7 @@ func (m scriptMaster) Start() (string, error) {
 	}
 	m.start()
 	if s := m.backend.scenario; !s.Durable && !s.Everysec {
-		m.store.Clear()
+		m.lackAppendOnlyFile()
 	}
 	return fmt.Sprintf("it has %d keys", m.store.Len()), nil
 }
@@ -57,7 +57,7 @@ func (m scriptMaster) PowerLoss() (string, error) {
 		case s.Everysec:
 			m.store.Revert(m.backend.Now() - time.Second)
 		default:
-			m.store.Clear()
+			m.lackAppendOnlyFile()
 		}
 	})
 }

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumlock/quorumlock/redlock/internal/vote"
+	"github.com/quorumlock/quorumlock/internal/rejoin"
 )
 
 // This model consists of one master and its clock: the master that a writer's quorum shares with
@@ -174,7 +174,7 @@ func (s *aging) rejoining(r agingRules) bool {
 		return false
 	}
 	uptime := time.Duration(s.clock-s.restartedAt) * time.Second
-	return vote.RejoinsIn(2*agingTolerance*time.Second, uptime) > 0
+	return rejoin.AfterStart(2*agingTolerance*time.Second, uptime) > 0
 }
 
 // floor returns the lowest proposal that the master accepts.

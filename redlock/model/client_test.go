@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorumlock/quorumlock/internal/rejoin"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 	"github.com/quorumlock/quorumlock/redlock/transport"
@@ -46,7 +47,7 @@ func (o *offers) anyArrival(accepts func([]vote.Reply) bool, before ...vote.Repl
 			{Reply: transport.Reply{Status: transport.Held, Holder: "rival"}},
 			{Reply: transport.Reply{Status: transport.Gone}},
 			{Reply: transport.Reply{Err: errors.New("down")}},
-			{Reply: transport.Reply{Status: transport.Done, Token: 1}, RejoinsIn: time.Second},
+			{Reply: transport.Reply{Status: transport.Done, Token: 1}, Delay: rejoin.Delay{Left: time.Second}},
 		}
 		for _, r := range offered {
 			replies = append(replies, vote.Reply{Reply: r})

@@ -69,6 +69,10 @@ const (
 	uptimeBeforeVote
 	youngMajorityCounts
 	youngExtensionCounts
+
+	// onlyAcquiresWait is no defect, but selects the default rule. It can be added to a defect of
+	// rejoin_test.go.
+	onlyAcquiresWait leaseDefect = 1 << 8
 )
 
 // leaseBounds limits the size of the model.

@@ -19,7 +19,7 @@ func TestFullModelsFindBugsInVote(t *testing.T) {
 	bugs := []struct {
 		name         string
 		test         string // the test that must fail
-		file         string // in package vote
+		file         string // relative to package vote
 		right, wrong string // the original code and its replacement
 	}{
 		{
@@ -74,7 +74,7 @@ func TestFullModelsFindBugsInVote(t *testing.T) {
 		{
 			name:  "the uptime is exact",
 			test:  "TestRejoinDelayKeepsOneHolder",
-			file:  "vote.go",
+			file:  "../../../internal/rejoin/rejoin.go",
 			right: ") + time.Second",
 			wrong: ")",
 		},
@@ -101,7 +101,7 @@ func overlayWithBug(t *testing.T, file, right, wrong string) (overlay string) {
 	require.Equal(t, 1, strings.Count(string(source), right), "occurrences of %q in %s", right, path)
 
 	dir := t.TempDir()
-	changed := filepath.Join(dir, file)
+	changed := filepath.Join(dir, filepath.Base(file))
 	buggy := strings.Replace(string(source), right, wrong, 1)
 	require.NoError(t, os.WriteFile(changed, []byte(buggy), 0o644))
 

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/quorumlock/internal/rejoin"
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -42,11 +43,69 @@ func TestRejoinDelayNeedsEachRule(t *testing.T) {
 	}
 }
 
+// By default, a master that has lost its keys in a restart or an eviction has no vote only on
+// acquires, so that holders keep their locks. At most one client considers the lock valid, provided
+// that no master loses a key between its vote and that attempt's grant.
+func TestDelayOfAcquiresKeepsOneHolder(t *testing.T) {
+	const ttl, delay = 2, 2
+	requireSafe(t, newLoss(leaseBounds{clients: 2, ttl: ttl}, delay, noLeaseDefect, sparesOpenVotes))
+}
+
+// The search finds two holders as soon as one rule or the assumption is missing.
+func TestDelayOfAcquiresNeedsEachRule(t *testing.T) {
+	const ttl = 2
+	tests := []struct {
+		name   string
+		delay  uint8
+		defect leaseDefect
+		timing lossTiming
+	}{
+		{name: "there is no delay", delay: 0},
+		{name: "the delay is shorter than the lease", delay: ttl - 1},
+		{name: "a client looks for a loss before the vote, not with it", delay: ttl, defect: uptimeBeforeVote},
+		{name: "young masters count while a majority is young", delay: ttl, defect: youngMajorityCounts},
+		{name: "a master loses a key between its vote and the grant", delay: ttl, timing: atAnyTime},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			requireCounterexample(t, newLoss(leaseBounds{clients: 2, ttl: ttl}, tt.delay, tt.defect, tt.timing))
+		})
+	}
+}
+
+// A lossTiming says when a master may lose its keys.
+type lossTiming int
+
+const (
+	sparesOpenVotes lossTiming = iota // not while an open acquire round counts the master's grant
+	atAnyTime
+)
+
+// newLoss returns the model of the default rule.
+func newLoss(b leaseBounds, delay uint8, defect leaseDefect, timing lossTiming) *machine[lease] {
+	m := newLease(b, defect+onlyAcquiresWait)
+	addLosses(m, b, defect, func(s *lease, i int) bool {
+		for c, client := range s.clients {
+			if timing == sparesOpenVotes && client.phase == acquiring && hasBit(s.masters[i].yes, c) {
+				return false
+			}
+		}
+		return s.restart(i, delay)
+	})
+	return m
+}
+
 // newRejoin returns the model of the lease, with masters that lose their data.
 func newRejoin(b leaseBounds, delay uint8, defect leaseDefect) *machine[lease] {
 	m := newLease(b, defect)
+	addLosses(m, b, defect, func(s *lease, i int) bool { return s.restart(i, delay) })
+	return m
+}
+
+// addLosses adds the steps in which a master loses its data, and those that the defect needs.
+func addLosses(m *machine[lease], b leaseBounds, defect leaseDefect, lose func(s *lease, i int) bool) {
 	for i := range masterCount {
-		m.add(func(s *lease) bool { return s.restart(i, delay) }, "%s restarts without its data", masterName(i))
+		m.add(func(s *lease) bool { return lose(s, i) }, "%s loses its data", masterName(i))
 		if defect != uptimeBeforeVote {
 			continue
 		}
@@ -55,7 +114,6 @@ func newRejoin(b leaseBounds, delay uint8, defect leaseDefect) *machine[lease] {
 				"%s reads the uptime of %s", clientName(c), masterName(i))
 		}
 	}
-	return m
 }
 
 // restart erases master i's data. Its earlier grants still count, because the clients have received
@@ -82,13 +140,19 @@ func (s *lease) counts(c, i int, defect leaseDefect) bool {
 	if s.clients[c].round.op() == extend {
 		op = transport.OpExtend
 	}
+	if defect >= onlyAcquiresWait {
+		if op != transport.OpAcquire {
+			return true
+		}
+		defect -= onlyAcquiresWait
+	}
 
 	// The state records only how much of the delay is left, so the uptime for package vote is derived
 	// from an arbitrary delay. A tick is a second, and the master overstates its uptime by one second,
 	// as Redis may.
 	const delay = time.Minute
 	uptime := delay - time.Duration(s.masters[i].young)*time.Second + time.Second
-	old := !vote.BacksLease(op) || vote.RejoinsIn(delay, uptime) == 0
+	old := !vote.BacksLease(op) || rejoin.AfterStart(delay, uptime) == 0
 
 	switch defect {
 	case uptimeBeforeVote:

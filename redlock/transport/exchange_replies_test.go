@@ -191,7 +191,7 @@ func TestReadKeepsTheServerOfAnEarlierSuccess(t *testing.T) {
 	w := &worker{conn: &connection{server: current}, lastServer: current}
 
 	const doneWithToken5, gone = "5", "G"
-	w.read(doneWithToken5+"\n"+gone+"\n"+gone, part)
+	w.read(doneWithToken5+"\n"+gone+"\n"+gone, part, noRecentReports)
 
 	assert.Equal(t, Reply{Token: 5, Server: current}, part[0].Reply)
 	assert.Equal(t, Reply{Token: 7, Server: former}, part[1].Reply)

@@ -17,6 +17,10 @@ var (
 // uses a different message, because no other client holds the lock yet.
 var ErrRevoked error = alsoLost("revoked by an operator")
 
+// ErrOverruled indicates that a reply that arrived after the grant has shown the grant to be unsafe.
+// It matches ErrLost.
+var ErrOverruled error = alsoLost("another client may hold it, as a late reply has shown")
+
 // An alsoLost is an error that matches ErrLost without including its message.
 type alsoLost string
 

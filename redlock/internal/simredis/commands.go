@@ -32,7 +32,8 @@ func (s *Server) run(c *conn, words []string) (reply any) {
 	case "CLIENT":
 		return ok
 	case "CONFIG":
-		return pairs{"maxmemory-policy", "noeviction", "appendonly", "yes", "appendfsync", "always"}
+		appendOnly := map[bool]string{false: "yes", true: "no"}[s.volatile]
+		return pairs{"maxmemory-policy", s.policy(), "appendonly", appendOnly, "appendfsync", "always"}
 	case "SUBSCRIBE":
 		c.channels = append(c.channels, words[1])
 		return push{"subscribe", words[1], int64(len(c.channels))}
@@ -102,11 +103,33 @@ func (s *Server) command(words []string) any {
 		now := s.now()
 		return []any{strconv.FormatInt(now.Unix(), 10), strconv.Itoa(now.Nanosecond() / 1000)}
 	case "INFO":
-		return fmt.Sprintf("# Server\r\nredis_version:7.0.0\r\nredis_mode:standalone\r\n"+
-			"run_id:%s\r\nuptime_in_seconds:%d\r\nrole:master\r\n", s.runID, s.now().Unix()-s.started.Unix())
+		return s.info()
 	default:
 		return fmt.Errorf("ERR unknown command '%s'", name)
 	}
+}
+
+// info implements INFO, and returns all sections whichever is asked for.
+func (s *Server) info() string {
+	const maxMemory = 1 << 30
+	appendOnly, used := 1, maxMemory/2
+	if s.volatile {
+		appendOnly = 0
+	}
+	if s.evicted > 0 {
+		used = maxMemory
+	}
+	return fmt.Sprintf("# Server\r\nredis_version:7.0.0\r\nredis_mode:standalone\r\n"+
+		"run_id:%s\r\nuptime_in_seconds:%d\r\nrole:master\r\naof_enabled:%d\r\n"+
+		"used_memory:%d\r\nmaxmemory:%d\r\nmaxmemory_policy:%s\r\nevicted_keys:%d\r\n",
+		s.runID, s.now().Unix()-s.started.Unix(), appendOnly, used, maxMemory, s.policy(), s.evicted)
+}
+
+func (s *Server) policy() string {
+	if s.mayEvict {
+		return "allkeys-lru"
+	}
+	return "noeviction"
 }
 
 func (s *Server) get(key string) any {

@@ -27,6 +27,11 @@ type Server struct {
 	keys    map[string]entry
 	scripts map[string]*script
 
+	// These fields determine what INFO says about data loss.
+	volatile bool  // there is no append-only file
+	mayEvict bool  // the policy is allkeys-lru
+	evicted  int64 // keys evicted since the start; the memory is full if there are any
+
 	// These fields define the server's clock. shown is its reading at one point in true time,
 	// moment is that point, and rate is its speed since then relative to true time.
 	shown, moment time.Time
@@ -63,7 +68,7 @@ func (s *Server) boot() {
 	s.network.runs++
 	s.runID = fmt.Sprintf("%040x", s.network.runs)
 	s.started = s.now()
-	s.down = false
+	s.down, s.evicted = false, 0
 	s.scripts = map[string]*script{}
 }
 
@@ -113,6 +118,33 @@ func (s *Server) resume(conns []*conn) {
 func (s *Server) Flush() {
 	defer s.lock()()
 	clear(s.keys)
+}
+
+// SetAppendOnly sets whether the server reports an append-only file, as it does at first. It is up
+// to the caller to flush the keys when a server without that file stops.
+func (s *Server) SetAppendOnly(enabled bool) {
+	defer s.lock()()
+	s.volatile = !enabled
+}
+
+// AllowEviction gives the server an eviction policy.
+func (s *Server) AllowEviction() {
+	defer s.lock()()
+	s.mayEvict = true
+}
+
+// Evict fills the server's memory, so that it evicts all keys, and one key of an application.
+func (s *Server) Evict() {
+	defer s.lock()()
+	s.mayEvict = true
+	s.evicted += int64(len(s.keys)) + 1
+	clear(s.keys)
+}
+
+// ResetUptime makes the server a new one, which has just started.
+func (s *Server) ResetUptime() {
+	defer s.lock()()
+	s.started = s.now()
 }
 
 // StepClock makes the server's clock jump by d.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"github.com/quorumlock/quorumlock/internal/rejoin"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
@@ -52,7 +53,7 @@ func TestNextMoveLetsTheSmallestValueLead(t *testing.T) {
 			want:    Lead,
 		},
 		"a rival's key on a rejoining master counts only as a missing vote": {
-			replies: []Reply{grant(5), grant(5), heldBy(6), failure, {Reply: heldBy(9).Reply, RejoinsIn: time.Second}},
+			replies: []Reply{grant(5), grant(5), heldBy(6), failure, {Reply: heldBy(9).Reply, Delay: rejoin.Delay{Left: time.Second}}},
 			want:    Lead,
 		},
 		"the only rival stays": {

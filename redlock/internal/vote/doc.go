@@ -26,8 +26,8 @@
 //     token (tokens.md).
 //   - [Extension] decides whether a lease is extended or must be invalidated immediately
 //     (exclusion.md).
-//   - [RejoinsIn] and [BacksLease] decide when to disregard a restarted master's votes
-//     (exclusion.md).
+//   - [BacksLease] decides in which rounds an explicit rejoin delay applies (exclusion.md). Package
+//     rejoin computes all delays.
 //   - [SlotChoice] selects a single slot for an attempt (slots.md).
 //   - [TokenChoice] and [EntryToken] select a single token for readers, and [Skip.Reopens] decides
 //     when a master may resume admitting readers (readers.md).

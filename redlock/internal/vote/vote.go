@@ -2,9 +2,9 @@ package vote
 
 import (
 	"fmt"
-	"math"
 	"time"
 
+	"github.com/quorumlock/quorumlock/internal/rejoin"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
@@ -15,8 +15,8 @@ type Reply struct {
 	// Master is the master's index in the client's list.
 	Master int
 
-	// RejoinsIn is the time until a restarted master's votes count again, or 0 if they already do.
-	RejoinsIn time.Duration
+	// Delay is the time until the master's votes count again. It is zero if they already do.
+	Delay rejoin.Delay
 }
 
 // An Answer classifies a reply for counting.
@@ -41,9 +41,9 @@ type Vote struct {
 	// not a yes, but it leaves a key on the master that the client must release.
 	Stray bool
 
-	// RejoinSeconds is the time left in a restarted master's rejoin delay. The vote counts only if
-	// it is 0.
-	RejoinSeconds int32
+	// cause and delaySeconds are the compact form of [Vote.Delay].
+	cause        rejoin.Cause
+	delaySeconds int32
 
 	// Holder is the value of the other client's key, if the answer is Held.
 	Holder string
@@ -62,12 +62,12 @@ type Vote struct {
 // vote converts r to a vote, which a [Choice] may then revise.
 func (r *Reply) vote() Vote {
 	v := Vote{
-		RejoinSeconds: int32(r.RejoinsIn / time.Second),
-		Holder:        r.Holder,
-		Quiet:         r.Quiet,
-		Err:           r.Err,
-		server:        r.Server,
+		Holder: r.Holder,
+		Quiet:  r.Quiet,
+		Err:    r.Err,
+		server: r.Server,
 	}
+	v.setDelay(r.Delay)
 	switch {
 	case r.Err != nil:
 		v.Answer = Failed
@@ -85,10 +85,16 @@ func (r *Reply) vote() Vote {
 	return v
 }
 
-// counts reports whether a received vote is valid. Votes cast during a master's rejoin delay are
-// not, because the master may have lost a current holder's key (exclusion.md, "With a rejoin
-// delay").
-func (v Vote) counts() bool { return v.Answer != Failed && v.RejoinSeconds == 0 }
+// Delay returns the time until the master's votes count again. The vote counts only if it is zero.
+func (v Vote) Delay() rejoin.Delay {
+	return rejoin.Delay{Left: time.Duration(v.delaySeconds) * time.Second, Cause: v.cause}
+}
+
+func (v *Vote) setDelay(d rejoin.Delay) { v.cause, v.delaySeconds = d.Cause, int32(d.Left/time.Second) }
+
+// counts reports whether a received vote is valid. Votes cast during a master's delay are not,
+// because the master may have lost a current holder's key (exclusion.md).
+func (v Vote) counts() bool { return v.Answer != Failed && v.delaySeconds == 0 }
 
 // Refused reports whether the master replied that another client holds the key.
 func (v Vote) Refused() bool { return v.Answer == Held }
@@ -108,14 +114,4 @@ func (v Vote) MayHaveKey() bool { return v.Answer != Held || v.Stray }
 // Otherwise two quorums might not overlap in a master that has retained its vote (exclusion.md).
 func BacksLease(op transport.Op) bool {
 	return op == transport.OpAcquire || op == transport.OpConfirm || op == transport.OpExtend || op == transport.OpSkip
-}
-
-// RejoinsIn returns the time until votes from a master with the given uptime count, or 0 if they
-// already do. Redis reports uptime in whole seconds and may overstate it by up to a second, so
-// RejoinsIn rounds the delay up and adds one second. For example, with a 10 s delay a master votes
-// once its uptime reaches 11 s (exclusion.md, "With a rejoin delay").
-func RejoinsIn(delay, uptime time.Duration) time.Duration {
-	delay = min(delay, (math.MaxInt32-1)*time.Second) // 68 years, which fit in Vote.RejoinSeconds
-	needed := (delay + time.Second - 1).Truncate(time.Second) + time.Second
-	return max(needed-uptime, 0)
 }

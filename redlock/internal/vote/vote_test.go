@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"github.com/quorumlock/quorumlock/internal/rejoin"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
@@ -315,23 +316,6 @@ func TestBacksLeaseNamesTheOperationsThatNeedAQuorum(t *testing.T) {
 	assert.ElementsMatch(t, want, got)
 }
 
-// Redis reports its uptime in whole seconds, and may overstate it by up to a second.
-func TestRejoinsInRoundsTheDelayUpAndAddsASecond(t *testing.T) {
-	const second = time.Second
-	tests := map[string]struct{ delay, uptime, want time.Duration }{
-		"just restarted":       {delay: 10 * second, uptime: 0, want: 11 * second},
-		"up for the delay":     {delay: 10 * second, uptime: 10 * second, want: second},
-		"up for a second more": {delay: 10 * second, uptime: 11 * second, want: 0},
-		"up for a long time":   {delay: 10 * second, uptime: time.Hour, want: 0},
-		"a fractional delay":   {delay: 10*second + time.Nanosecond, uptime: 11 * second, want: second},
-	}
-	for name, tt := range tests {
-		t.Run(name, func(t *testing.T) {
-			assert.Equal(t, tt.want, RejoinsIn(tt.delay, tt.uptime))
-		})
-	}
-}
-
 // ourValue belongs to the client under test, which is client 5.
 var ourValue = clientValue(5)
 
@@ -360,7 +344,7 @@ func grantOwnTime(now int64) Reply { return Reply{Reply: transport.Reply{Token: 
 
 // rejoining is a grant that does not count, because the master is still in its rejoin delay.
 func rejoining(counter transport.Token) Reply {
-	return Reply{Reply: transport.Reply{Token: counter}, RejoinsIn: time.Second}
+	return Reply{Reply: transport.Reply{Token: counter}, Delay: rejoin.Delay{Left: time.Second}}
 }
 
 // counterAhead refuses a confirmation because the master's counter is above the token.

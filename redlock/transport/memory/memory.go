@@ -11,8 +11,10 @@ package memory
 
 import (
 	"slices"
+	"strconv"
 	"time"
 
+	"github.com/quorumlock/quorumlock/internal/rejoin"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
@@ -22,6 +24,13 @@ import (
 type Store struct {
 	// Started is the server's start time on its own wall clock.
 	Started time.Time
+
+	// Info is the server's report, except for the uptime. Its owner sets the run ID and the
+	// persistence, and [Store.Evict] counts the evictions.
+	Info rejoin.Report
+
+	// report is the latest report returned, which is reused while nothing changes.
+	report *rejoin.Report
 
 	// Publish sends a message and reports whether the channel has a subscriber. If Publish is nil,
 	// messages are discarded.
@@ -103,10 +112,21 @@ func (s *Store) Clear() {
 	s.undo.changes = s.undo.changes[:0]
 }
 
+// Restart gives the server a new run ID and resets its uptime and its statistics. It keeps the keys,
+// and reports an append-only file unless the caller then sets Info.Volatile.
+func (s *Store) Restart(now time.Time) {
+	runs, _ := strconv.Atoi(s.Info.RunID)
+	s.Started = now
+	s.Info = rejoin.Report{RunID: strconv.Itoa(runs + 1), MayEvict: s.Info.MayEvict}
+}
+
 // Evict deletes every key that has an expiry, as a server with a volatile eviction policy may do
 // when it runs out of memory.
 func (s *Store) Evict() {
+	before := len(s.keys)
 	s.keys = slices.DeleteFunc(s.keys, func(e entry) bool { return e.expires != 0 })
+	s.Info.MayEvict, s.Info.NearlyFull = true, true
+	s.Info.Evicted += int64(before - len(s.keys))
 }
 
 // find returns the entry for key, or nil if there is none. An expired key is deleted on access. The

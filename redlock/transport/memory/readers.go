@@ -238,12 +238,12 @@ func (r readers) firstToken(counted transport.Token) transport.Token {
 
 // acquire adds the client to an open list, or starts a new list if the lock is free.
 func (r readers) acquire() reply {
-	if rejoining := r.uptime() < r.MinUptime; rejoining {
-		return gone
-	}
 	list := r.readList()
 	if !r.mayEnter(list) {
 		return r.refusal(r.key)
+	}
+	if rejoining := r.uptime() < r.MinUptime; rejoining {
+		return gone
 	}
 	if r.Joins && !list.hasOwn() {
 		return gone

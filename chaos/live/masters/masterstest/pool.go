@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -104,7 +105,7 @@ func Take(t testing.TB, kind masters.Kind, n int, persistence masters.Persistenc
 	if kind != best {
 		Need(t, kind)
 	}
-	all, err := pool.Take(testenv.Bounded(t), n, persistence)
+	all, err := takeOfOneAge(testenv.Bounded(t), pool, n, persistence)
 	testenv.NoError(t, err)
 	for _, m := range all {
 		// This fails for embedded masters, which have no settings but are cheap to replace.
@@ -117,6 +118,35 @@ func Take(t testing.TB, kind masters.Kind, n int, persistence masters.Persistenc
 		})
 	}
 	return all
+}
+
+// takeOfOneAge is like [masters.Pool.Take], but replaces old masters that would stand beside young
+// ones without an append-only file. A client would conclude that the young ones have restarted.
+func takeOfOneAge(ctx context.Context, pool *masters.Pool, n int, p masters.Persistence) ([]*masters.Master, error) {
+	const spread = 3 * time.Second // a client allows 5 s, and uptimes are in whole seconds
+	for {
+		all, err := pool.Take(ctx, n, p)
+		if err != nil || p != masters.NoPersistence || n == 1 {
+			return all, err
+		}
+		uptimes := make([]time.Duration, n)
+		for i, m := range all {
+			if uptimes[i], err = m.Uptime(ctx); err != nil {
+				return nil, errors.Join(err, pool.Return(all))
+			}
+		}
+		if slices.Max(uptimes)-slices.Min(uptimes) <= spread {
+			return all, nil
+		}
+		for i, m := range all {
+			if uptimes[i] > spread {
+				err = errors.Join(err, m.Close()) // the pool drops a closed master
+			}
+		}
+		if err = errors.Join(err, pool.Return(all)); err != nil {
+			return nil, err
+		}
+	}
 }
 
 // reusable reports whether m can be used by another test. It also clears state that the pool's

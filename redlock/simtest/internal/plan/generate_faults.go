@@ -19,7 +19,9 @@ var (
 		FaultPartition, FaultRefuse, FaultNoReplies, FaultSlowReplies, FaultLateRequests,
 		FaultDrop, FaultBlackHole, FaultStall, FaultStall, FaultRestart,
 	}
-	everyFault = slices.Concat(outages, slices.Sorted(maps.Keys(faultTraits)))
+	// The data losses that masters report come from maybeReportLosses and the shape reportedLosses.
+	everyFault = slices.DeleteFunc(slices.Concat(outages, slices.Sorted(maps.Keys(faultTraits))),
+		func(kind FaultKind) bool { return faultTraits[kind].reported })
 )
 
 // addFault adds a fault of one of the given kinds, which hits the given masters and either one
@@ -80,5 +82,15 @@ func (g *generator) maybeLoseMinority(chance int) {
 		masters := g.subset(random.OneOf(g, 1, spare), rightClocks)
 		g.addFault(0, Forever, masters,
 			FaultPartition, FaultRefuse, FaultSlowReplies, FaultSlowReplies, FaultSlowReplies, FaultStall, FaultRestart)
+	}
+}
+
+// maybeReportLosses turns half of the plan's data losses into ones that the master reports.
+func (g *generator) maybeReportLosses() {
+	reported := map[FaultKind]FaultKind{FaultRestartEmpty: FaultRestartVolatile, FaultFlush: FaultEvict}
+	for i, f := range g.Faults {
+		if kind, exists := reported[f.Kind]; exists && g.Percent(50) {
+			g.Faults[i].Kind = kind
+		}
 	}
 }
