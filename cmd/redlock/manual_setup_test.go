@@ -158,8 +158,8 @@ func (s *documentedServer) assertHidesAdminPassword() {
 		for _, args := range [][]any{direct, inScript} {
 			reply := fmt.Sprint(user.Do(bounded(t), args...).Result())
 
-			assert.False(t, strings.Contains(reply, "ADMIN_PASSWORD"), "%v shows the password", args)
-			assert.False(t, strings.Contains(reply, hash), "%v shows the password's hash", args)
+			assert.NotContains(t, reply, "ADMIN_PASSWORD", "%v shows the password", args)
+			assert.NotContains(t, reply, hash, "%v shows the password's hash", args)
 		}
 	}
 }
