@@ -53,8 +53,11 @@ func TestNextMoveLetsTheSmallestValueLead(t *testing.T) {
 			want:    Lead,
 		},
 		"a rival's key on a rejoining master counts only as a missing vote": {
-			replies: []Reply{grant(5), grant(5), heldBy(6), failure, {Reply: heldBy(9).Reply, Delay: rejoin.Delay{Left: time.Second}}},
-			want:    Lead,
+			replies: []Reply{
+				grant(5), grant(5), heldBy(6), failure,
+				{Reply: heldBy(9).Reply, Delay: rejoin.Delay{Left: time.Second}},
+			},
+			want: Lead,
 		},
 		"the only rival stays": {
 			replies: []Reply{grant(5), grant(5), heldBy(9), heldBy(9)},
