@@ -17,8 +17,8 @@ import (
 // not overlap. These tests cover how a client detects such an incompatible list. They write a list
 // with one letter per master, such as "ABC". A lowercase letter is the same master at another address.
 
-// The second holder needs three of the masters ABCDE, which it gets despite the first holder.
-func TestSecondHolderReportsTheFirstHoldersMasterList(t *testing.T) {
+// The second client needs three of the masters ABCDE, which grant the lock despite the first holder.
+func TestSecondClientGivesWayAndReportsTheFirstHoldersMasterList(t *testing.T) {
 	c := startMasters(t, 7)
 	exclusive, shared, slots := redlock.WithExclusive(), redlock.WithShared(), redlock.WithSlots(2)
 	tests := map[string]struct {
@@ -38,14 +38,16 @@ func TestSecondHolderReportsTheFirstHoldersMasterList(t *testing.T) {
 			c := c.forTest(t)
 			first := c.connectToList(test.list, test.quorum, test.firstKind, redlock.WithOwner("first"))
 			firstLock := mustAcquire(t, first.Client, name)
+			if name == "slots" {
+				mustAcquire(t, first.Client, name)
+			}
 			second := c.connectToList("ABCDE", 3, test.secondKind)
 			eventually(t, "CheckLocks finds the other list", func() bool { return second.seesOtherList(t, name) })
 
-			secondLock := mustAcquire(t, second.Client, name)
+			requireGivesWay(t, second.Client, name)
 
 			second.requireReport(t, "first uses lock")
 
-			mustRelease(t, secondLock)
 			mustRelease(t, firstLock)
 			assert.True(t, second.seesOtherList(t), "the finding must outlast the locks")
 		})
@@ -189,6 +191,19 @@ func TestStatusAndRevokeCountAHolderByItsOwnQuorum(t *testing.T) {
 			}
 		})
 	}
+}
+
+// requireGivesWay requires that client does not keep the lock, because of another list of masters.
+// The order of the masters' replies decides whether the lock is refused or lost.
+func requireGivesWay(t *testing.T, client *redlock.Client, name string, opts ...redlock.Option) {
+	t.Helper()
+	l, err := client.TryAcquire(bounded(t), name, opts...)
+	if err == nil {
+		eventually(t, "the lock ends", func() bool { return l.Err() != nil })
+		err = l.Err()
+		l.Release(bounded(t))
+	}
+	require.ErrorContains(t, err, "with a quorum of")
 }
 
 // A listedClient uses a subset of a cluster's masters, and collects its Trace.OtherList reports.

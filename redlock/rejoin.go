@@ -2,13 +2,12 @@ package redlock
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/quorumlock/quorumlock/internal/rejoin"
-	"github.com/quorumlock/quorumlock/redlock/internal/lease"
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
@@ -22,9 +21,6 @@ import (
 // round.mu.
 type doubts struct {
 	votes []youngVote
-
-	// granted is the round's lock, from its grant until it is overruled.
-	granted *grant
 }
 
 // A youngVote names a provisional vote, and holds the report that came with it.
@@ -125,9 +121,9 @@ func (r *round) isReviewed(*vote.Ballot) bool {
 }
 
 // overruled returns the votes as a separate round if the review has changed them and they do not
-// win, and nil otherwise. r.mu must be held.
+// win, or if a master has vetoed them. Otherwise it returns nil. r.mu must be held.
 func (r *round) overruled() *round {
-	if b, changed := r.reviewed(); changed && !b.Won() {
+	if b, changed := r.reviewed(); changed && !b.Won() || b.Vetoed() {
 		return &round{Request: r.Request, core: r.core, settings: r.settings, Ballot: b}
 	}
 	return nil
@@ -143,7 +139,7 @@ const firstReportWait = 50 * time.Millisecond
 // replies have shown since, may have lost the lock in a restart.
 func (a *attempt) review(ctx context.Context, err error) error {
 	r := a.round
-	if decide(r, func(*vote.Ballot) bool { return r.doubts == nil }) {
+	if decide(r, func(b *vote.Ballot) bool { return r.doubts == nil || err != nil && b.Vetoed() }) {
 		return err
 	}
 	if !r.core.awaitedReports.Load() && !decide(r, r.hasAllEvidence) {
@@ -181,35 +177,32 @@ func (r *round) hasAllEvidence(b *vote.Ballot) bool {
 // keepReviewing makes the replies that arrive after the grant subject to the same review.
 func (r *round) keepReviewing(g *grant) {
 	r.mu.Lock()
-	provisional := r.doubts != nil
-	if provisional {
-		r.doubts.granted = g
-	}
+	r.granted = g
+	inDoubt := r.mayBeOverruled()
 	r.mu.Unlock()
-	if provisional {
+	if inDoubt {
 		r.reviewGrant()
 	}
 }
 
-// reviewGrant ends the lease if a late reply has taken its quorum away, and the outstanding replies
-// cannot restore it. It does not block.
+// mayBeOverruled reports whether the round has a provisional vote or a veto. r.mu must be held.
+func (r *round) mayBeOverruled() bool { return r.doubts != nil || r.Vetoed() }
+
+// reviewGrant ends the lease if a late reply is a veto, or has taken its quorum away and the
+// outstanding replies cannot restore it. It does not block.
 func (r *round) reviewGrant() {
 	r.mu.Lock()
-	g, overruled := r.doubts.granted, r.overruled()
+	g, overruled := r.granted, r.overruled()
 	lost := g != nil && overruled != nil && overruled.Lost()
 	if lost {
-		r.doubts.granted = nil
+		r.granted = nil
 	}
 	r.mu.Unlock()
 	if !lost {
 		return
 	}
 	reasons := overruled.newError(ErrNoQuorum).Reasons()
-	g.lease.End(fmt.Errorf("%w: %s", lease.ErrOverruled, strings.Join(reasons, "; ")))
-	r.core.runInBackground(func() {
-		g.queues.Ended(&g.lease)
-		g.lease.Announce()
-	})
+	g.overrule(errors.New(strings.Join(reasons, "; ")))
 }
 
 // noteCheckedReport records the report from a master's latest check, so that a watch begins with

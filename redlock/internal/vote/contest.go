@@ -41,6 +41,9 @@ type Standing struct {
 	// Overdue is set once the caller's maximum wait has elapsed.
 	Overdue bool
 
+	// HolderHasQuorum is set if [Ballot.Holder] has its key on as many masters as its own quorum needs.
+	HolderHasQuorum bool
+
 	// Rivals tracks the other clients seen in earlier rounds.
 	Rivals Rivals
 }
@@ -59,6 +62,8 @@ type Rivals interface {
 // only winning a ballot grants the lock.
 func NextMove(b *Ballot, s Standing) Move {
 	switch {
+	case b.vetoed && !vetoMayEnd(b, s):
+		return Finish
 	case s.exhausted() || !mayBecomeFree(b, s.Rivals):
 		return Finish
 	case !leads(s.Value, b) || s.AttemptRounds == maxLeadRounds || s.Slow:
@@ -79,7 +84,7 @@ func (s Standing) exhausted() bool {
 // mayBecomeFree reports whether this client could still win a quorum once its rivals delete their
 // keys.
 func mayBecomeFree(b *Ballot, rivals Rivals) bool {
-	if b.held == 0 || b.Taken() {
+	if b.held == 0 || b.Taken() && !b.vetoed {
 		return false
 	}
 	stayed, notCompeting := 0, 0

@@ -17,7 +17,7 @@ func Refusal(b *Ballot) Outcome {
 	switch {
 	case !b.Quorate():
 		return NoQuorum
-	case b.held > 0 || b.elsewhere > 0:
+	case b.held > 0 || b.elsewhere > 0 || b.vetoed:
 		return Busy
 	case b.gone > 0:
 		return Expired
@@ -78,9 +78,10 @@ func Release(b *Ballot, repeated bool) Outcome {
 // Usually it must, because a waiter may have seen the attempt's keys on a quorum and gone to sleep.
 //
 // The exceptions are when other clients hold so many masters that the attempt cannot have had a
-// quorum, and when the caller has not canceled and is still competing for the lock.
+// quorum, and when the caller has not canceled and is still competing for the lock. Nor does a
+// vetoed attempt wake anyone, or the waiters would hand the lock to each other without end.
 func RollbackWakes(b *Ballot, canceled bool) bool {
-	if b.blocks(b.held) {
+	if b.blocks(b.held) || b.vetoed {
 		return false
 	}
 	undecided := b.Contested() && b.Pending() > 0 && !b.Won() && !b.TimedOut

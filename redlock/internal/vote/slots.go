@@ -12,7 +12,8 @@ var errNoSlotScan = errors.New("does not support slots")
 
 // A SlotChoice is the [Choice] for a request that accepts any slot. Masters may grant different
 // slots, so it selects the one closest to a quorum and counts only the votes for that slot. Once
-// the ballot is won or settled, the slot never changes (slots.md, "The proof for slots").
+// the ballot is settled, the slot never changes, and once it is won, only a veto changes it
+// (slots.md, "The proof for slots").
 type SlotChoice struct {
 	replyLog
 
@@ -27,11 +28,10 @@ func (c *SlotChoice) Count(b *Ballot, r Reply) {
 		r.Err = errNoSlotScan
 	}
 	c.replies = append(c.replies, r)
-	if !c.final {
+	if mayChange := !b.Won() || len(r.Misfits) > 0; mayChange && !c.final {
 		c.Slot = c.best(b)
 	}
 	c.countSlot(b, c.Slot)
-	c.final = c.final || b.Won()
 }
 
 // countSlot replaces the votes in b with the masters' votes for slot.

@@ -17,6 +17,9 @@ type Reply struct {
 
 	// Delay is the time until the master's votes count again. It is zero if they already do.
 	Delay rejoin.Delay
+
+	// Misfits lists the holders in the reply that veto a ballot on their slot. See veto.go.
+	Misfits []string
 }
 
 // An Answer classifies a reply for counting.
@@ -40,6 +43,8 @@ type Vote struct {
 	// Stray is set if the master granted a slot or token other than the selected one. The vote is
 	// not a yes, but it leaves a key on the master that the client must release.
 	Stray bool
+
+	veto vetoState
 
 	// cause and delaySeconds are the compact form of [Vote.Delay].
 	cause        rejoin.Cause
