@@ -18,7 +18,8 @@ import (
 // with one letter per master, such as "ABC". A lowercase letter is the same master at another address.
 
 // The second client needs three of the masters ABCDE, which grant the lock despite the first holder.
-func TestSecondClientGivesWayAndReportsTheFirstHoldersMasterList(t *testing.T) {
+// It gives way unless the numbers would fit, as they do if the first holder's masters are all in ABCDE.
+func TestSecondClientReportsTheFirstHoldersMasterList(t *testing.T) {
 	c := startMasters(t, 7)
 	exclusive, shared, slots := redlock.WithExclusive(), redlock.WithShared(), redlock.WithSlots(2)
 	tests := map[string]struct {
@@ -44,9 +45,15 @@ func TestSecondClientGivesWayAndReportsTheFirstHoldersMasterList(t *testing.T) {
 			second := c.connectToList("ABCDE", 3, test.secondKind)
 			eventually(t, "CheckLocks finds the other list", func() bool { return second.seesOtherList(t, name) })
 
-			requireGivesWay(t, second.Client, name)
-
-			second.requireReport(t, "first uses lock")
+			if numbersFit := len(test.list) > 1; numbersFit {
+				secondLock := mustAcquire(t, second.Client, name)
+				second.requireReport(t, "first uses lock")
+				require.NoError(t, secondLock.Extend(bounded(t)), "a suspicion must not end the lock")
+				mustRelease(t, secondLock)
+			} else {
+				requireGivesWay(t, second.Client, name)
+				second.requireReport(t, "first uses lock")
+			}
 
 			mustRelease(t, firstLock)
 			assert.True(t, second.seesOtherList(t), "the finding must outlast the locks")

@@ -132,7 +132,7 @@ func TestSlotGivesWayOnlyForTheSameSlot(t *testing.T) {
 }
 
 func TestWaitersSleepUntilAnotherListReleases(t *testing.T) {
-	for _, kinds := range conflicts[:2] { // a poll does not show the values of readers
+	for _, kinds := range conflicts[:2] { // see the next test for the third
 		t.Run(fmt.Sprint(kinds), func(t *testing.T) {
 			onThreeMasters(t, seeds(3), func(s *situation) {
 				old := s.listClient("A", ms)
@@ -160,7 +160,7 @@ func TestWaitersSleepUntilAnotherListReleases(t *testing.T) {
 	}
 }
 
-// A poll does not show the values of readers, so this waiter backs off between attempts.
+// A poll does not show the values of readers, so this waiter must read them.
 func TestWriterWaitsForTheReadersOfAnotherList(t *testing.T) {
 	onThreeMasters(t, seeds(3), func(s *situation) {
 		old, c := s.listClient("A", ms), s.listClient("ABC", late)
@@ -174,7 +174,7 @@ func TestWriterWaitsForTheReadersOfAnotherList(t *testing.T) {
 		s.mustAcquire(c, plan.Writer)
 
 		assert.InDelta(s, released+100*ms, s.Now(), float64(100*ms))
-		assert.LessOrEqual(s, c.Links[1].Requests("lock"), 150, "requests in 30 s")
+		assert.LessOrEqual(s, c.Links[1].Requests("lock"), 100, "requests in 30 s")
 	})
 }
 
