@@ -10,11 +10,14 @@ import (
 )
 
 // OwnerOf returns the owner that follows the random part of a lock value, or "" if value is not in
-// that format.
+// that format. The owner keeps the suffix of its state, but not the mark of a failed job.
 func OwnerOf(value string) string {
 	random, owner, _ := strings.Cut(value, " ")
 	if !IsRandomPart(random) || !ValidOwner(transport.Unsuffixed(owner)) {
 		return ""
+	}
+	if IsFailed(owner) {
+		return transport.Unsuffixed(owner) + transport.KeptSuffix
 	}
 	return owner
 }
@@ -29,6 +32,9 @@ func IsRandomPart(text string) bool {
 // IsKept reports whether value belongs to a holder that has finished but whose key is being kept
 // for its minimum hold.
 func IsKept(value string) bool { return strings.HasSuffix(value, transport.KeptSuffix) }
+
+// IsFailed reports whether value is kept for the minimum hold of a job that has failed.
+func IsFailed(value string) bool { return strings.HasSuffix(value, transport.FailedSuffix) }
 
 // IsRevoked reports whether value belongs to a revoked holder.
 func IsRevoked(value string) bool { return strings.HasSuffix(value, transport.RevokedSuffix) }

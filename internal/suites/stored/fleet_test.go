@@ -82,6 +82,31 @@ func TestMixedFleetHasNoOverlapAndRisingTokens(t *testing.T) {
 	assert.Equal(t, fmt.Sprintln(grants["writer"]+2), readFile(t, filepath.Join(dir, "count")))
 }
 
+func TestMixedFleetRespectsTheHoldOfAFailedJob(t *testing.T) {
+	last := BuildLastRelease(t, ".", "./cmd/redlock") + "/redlock"
+	current := buildCheckout(t, "./cmd/redlock") + "/redlock"
+	t.Setenv("REDLOCK_MASTERS", strings.Join(masterstest.URLs(takeMasters(t), ""), ","))
+	run := func(command, job string) (status int, output string) {
+		cmd := exec.CommandContext(testenv.Bounded(t), command,
+			"run", "--key", "job", "--ttl", "10m", "--min-hold", "1h", "--skip-if-held", "--", "sh", "-c", job)
+		out, _ := cmd.CombinedOutput()
+		return cmd.ProcessState.ExitCode(), string(out)
+	}
+	status, output := run(current, "exit 3")
+	require.Equal(t, 3, status, output)
+
+	status, output = run(current, "echo ran")
+	assert.Equal(t, 75, status, output)
+	status, output = run(last, "echo ran")
+	assert.Zero(t, status)
+	assert.Empty(t, output)
+	assert.Contains(t, mustRun(t, ".", last, "status", "job", "--json"), `"finished": true`)
+
+	mustRun(t, ".", last, "revoke", "job", "--finished")
+	_, output = run(current, "echo ran")
+	assert.Equal(t, "ran\n", output)
+}
+
 func TestMixedFleetSharesARedisGuard(t *testing.T) {
 	const runs, machinesPerRelease = 10, 2
 	all := takeMasters(t)

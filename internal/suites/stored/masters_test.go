@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
+	"github.com/quorumlock/quorumlock/internal/failedjob"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
@@ -48,6 +49,11 @@ var keyChecks = map[string]func(k keys){
 	},
 	"7380890b-minimum-hold.txt": func(k keys) {
 		k.assertHeld("job", holder{owner: "billing", token: storedToken, finished: true})
+		require.NoError(k, k.locks.Revoke(k.ctx, k.status("job").Holders))
+		k.assertNextToken("job", storedToken+1)
+	},
+	"unreleased-failed-job.txt": func(k keys) {
+		k.assertHeld("job", holder{owner: "billing", token: storedToken, finished: true, failed: true})
 		require.NoError(k, k.locks.Revoke(k.ctx, k.status("job").Holders))
 		k.assertNextToken("job", storedToken+1)
 	},
@@ -163,10 +169,10 @@ func (k keys) status(name string) redlock.Status {
 
 // A holder has the fields of a redlock.Holder that a fixture determines.
 type holder struct {
-	owner                    string
-	token                    redlock.Token
-	slot                     int
-	reads, finished, revoked bool
+	owner                            string
+	token                            redlock.Token
+	slot                             int
+	reads, finished, failed, revoked bool
 }
 
 // assertHeld checks that the client recognizes the holders as those of this library, and respects them.
@@ -175,7 +181,9 @@ func (k keys) assertHeld(name string, want ...holder) {
 	var got []holder
 	for _, h := range k.status(name).Holders {
 		assert.True(k, h.Revocable(), "%v must be revocable", h)
-		got = append(got, holder{h.Owner, h.Token, h.Slot, h.Kind == redlock.HolderReader, h.Finished, h.Revoked})
+		got = append(got, holder{
+			h.Owner, h.Token, h.Slot, h.Kind == redlock.HolderReader, h.Finished, failedjob.IsMarked(h), h.Revoked,
+		})
 	}
 	assert.Equal(k, want, got)
 	k.assertRefused(name)
