@@ -1,0 +1,67 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/failedjob"
+	"github.com/quorumlock/quorumlock/internal/keyspace"
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+// A failed job keeps its minimum hold, or every waiting machine would repeat half-done work. But a
+// supervisor takes status 0 for a successful retry. So the hold records the failure, and a run that
+// it keeps out exits with an error, even with --skip-if-held.
+
+// markFailure makes the release of l record that the job has failed. l was granted at the given time.
+func (r *runner) markFailure(locks *redlock.Client, l *redlock.Lock, granted clock.Reading) {
+	// Waiting runs only poll the lock, so for their sake the mark must outlast a hold that is over or
+	// about to end. If there are none, the lock is not kept, so that a retry can run at once.
+	atLeast := r.noticeTime()
+	holdEndsFirst := r.wantsOneRun() && r.clock.Now().Since(granted)+atLeast > r.minHold
+	if !holdEndsFirst || r.status(context.Background(), locks).Waiters == 0 {
+		atLeast = 0
+	}
+	failedjob.Mark(l, atLeast)
+}
+
+// status reads the state of the run's slots. The result records the errors of the masters.
+func (r *runner) status(ctx context.Context, locks *redlock.Client) redlock.Status {
+	status, _ := locks.Status(ctx, r.key, redlock.WithSlots(r.kind.slots))
+	return status
+}
+
+func hasFailed(h redlock.Holder) bool { return failedjob.IsMarked(h) }
+
+// checkFailure returns an error if a failed job has kept this run from the lock or from one of its
+// slots. refusal is the error of acquire.
+func (r *runner) checkFailure(locks *redlock.Client, signals <-chan os.Signal, refusal error) error {
+	// The refusal comes first, because the hold may have expired since.
+	owner := failedjob.Refuser(refusal)
+	if done, ok := errors.AsType[doneError](refusal); ok && hasFailed(done.holder) {
+		owner = done.holder.Owner
+	}
+	if owner == "" && r.skipIfHeld { // a refusal shows neither all slots nor all masters
+		ctx, stop := contextOf(signals)
+		defer stop()
+		holders := r.status(ctx, locks).Holders
+		if i := slices.IndexFunc(holders, hasFailed); i >= 0 {
+			owner = cmp.Or(holders[i].Owner, "another client")
+		} else if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+	}
+	if owner == "" {
+		return nil
+	}
+	name, _ := keyspace.SlotOf(r.key)
+	return exitError{exitNotGranted, fmt.Errorf(
+		"lock %q: the command failed under %s, whose minimum hold kept it from starting again\n"+
+			"  -> to retry before the hold ends, first run:\n  %s",
+		r.key, owner, r.masters.commandLine("revoke", name, "--finished", "--owner", owner, "--all"))}
+}
