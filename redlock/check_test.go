@@ -45,8 +45,7 @@ func TestCheckReportsTheStateOfEachMaster(t *testing.T) {
 			assert.LessOrEqual(t, m.ClockOffset.Abs(), m.RoundTrip, "the master shares this machine's clock")
 			assert.LessOrEqual(t, m.Uptime, long)
 			assert.Empty(t, m.Errors)
-			// The test's servers have only just started, which looks like a restart.
-			assert.Equal(t, []redlock.FindingCode{redlock.FindingRestarted}, findingCodes(m.Findings))
+			assert.Empty(t, m.Findings)
 		})
 	}
 	c.assertNoLockKeys()
