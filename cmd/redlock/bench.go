@@ -82,6 +82,7 @@ Exit status:
 	f.IntVar(&b.pairs, "count", 100_000, "maximum number of pairs in each phase")
 	f.DurationVar(&b.ttl, "ttl", redlock.DefaultTTL, "the lease duration")
 	b.masters.addTo(cmd)
+	b.masters.addRejoinDelay(cmd)
 	return cmd
 }
 
