@@ -16,6 +16,7 @@ import (
 type checkup struct {
 	health    redlock.Health
 	standings []rejoin.Standing
+	optedOut  bool  // --rejoin-delay 0
 	err       error // describes the masters, unless health lists none
 }
 
@@ -24,12 +25,15 @@ type checkup struct {
 func (c checkup) report(need int) report {
 	health, err := c.health, c.err
 	health.Masters = slices.Clone(health.Masters)
-	voters := 0
+	voters, caches := 0, 0 // caches are the voters that have evicted keys
 	for i := range health.Masters {
 		m := &health.Masters[i]
 		addStanding(m, c.standings[i])
 		if len(m.Errors) == 0 {
 			voters++
+			if c.standings[i].HasEvicted {
+				caches++
+			}
 		}
 	}
 	if err == nil && voters < need {
@@ -37,8 +41,11 @@ func (c checkup) report(need int) report {
 	}
 	r := newReport(health, err, need)
 	evicts := func(s rejoin.Standing) bool { return s.Delay.AfterEviction() }
-	if errors.Is(err, redlock.ErrNoQuorum) && slices.ContainsFunc(c.standings, evicts) {
+	switch {
+	case errors.Is(err, redlock.ErrNoQuorum) && slices.ContainsFunc(c.standings, evicts):
 		r.Summary += "; a cache grants no locks for as long as it keeps evicting"
+	case err == nil && voters-caches < need && !c.optedOut:
+		r.Summary += "; locking will stop whenever the masters that have evicted keys are full again"
 	}
 	return r
 }

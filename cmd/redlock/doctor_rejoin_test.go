@@ -66,8 +66,9 @@ func TestDoctorShowsCachesWithoutAVote(t *testing.T) {
 	// A cache with free memory votes.
 	c.do("FLUSHALL")
 	got := execute(c.env(), "doctor")
-	got.assertExit(t, exitWarning, evicted)
+	got.assertExit(t, exitWarning, evicted, "locking will stop")
 	assert.NotContains(t, got.stdout, "unavailable")
+	assert.NotContains(t, execute(c.env(), "doctor", "--rejoin-delay=0").stdout, "locking will stop")
 }
 
 func TestDoctorShowsARestartedMasterWithoutAVote(t *testing.T) {
