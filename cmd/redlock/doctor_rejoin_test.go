@@ -37,7 +37,8 @@ func startVolatile(t *testing.T, n int) *cluster {
 
 func TestDoctorAcceptsNewServersAtOnce(t *testing.T) {
 	execute(startServers(t, 3).env(), "doctor", "--ttl=24h").assertExit(t, exitHealthy, summaryFine)
-	execute(startVolatile(t, 3).env(), "doctor", "--ttl=24h").assertExit(t, exitWarning, "locks can be acquired, but there")
+	execute(startVolatile(t, 3).env(), "doctor", "--ttl=24h").
+		assertExit(t, exitWarning, "locks can be acquired, but there")
 }
 
 func TestDoctorShowsCachesWithoutAVote(t *testing.T) {
