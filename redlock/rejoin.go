@@ -2,7 +2,6 @@ package redlock
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -124,6 +123,7 @@ func (r *round) isReviewed(*vote.Ballot) bool {
 // win, or if a master has vetoed them. Otherwise it returns nil. r.mu must be held.
 func (r *round) overruled() *round {
 	if b, changed := r.reviewed(); changed && !b.Won() || b.Vetoed() {
+		b.Votes = slices.Clone(b.Votes) // further replies change the round's own votes
 		return &round{Request: r.Request, core: r.core, settings: r.settings, Ballot: b}
 	}
 	return nil
@@ -146,7 +146,9 @@ func (a *attempt) review(ctx context.Context, err error) error {
 		r.wait(ctx, waitPolicy{decided: r.hasAllEvidence, within: r.core.since(r.start) + firstReportWait})
 		r.core.awaitedReports.Store(ctx.Err() == nil)
 	}
-	r.wait(ctx, waitPolicy{decided: r.isReviewed})
+	if !decide(r, r.isReviewed) { // a needless wait would reset r.TimedOut
+		r.wait(ctx, waitPolicy{decided: r.isReviewed})
+	}
 	overruled := decide(r, func(*vote.Ballot) *round { return r.overruled() })
 	if overruled == nil {
 		return err
@@ -201,8 +203,23 @@ func (r *round) reviewGrant() {
 	if !lost {
 		return
 	}
-	reasons := overruled.newError(ErrNoQuorum).Reasons()
-	g.overrule(errors.New(strings.Join(reasons, "; ")))
+	g.overrule(overruledError{overruled.newError(ErrNoQuorum)})
+}
+
+// An overruledError explains why a grant was overruled. It wraps only the vetoes and delays among
+// the votes, because a lost lock must not match the errors of a failed attempt.
+type overruledError struct{ votes *QuorumError }
+
+func (e overruledError) Error() string { return strings.Join(e.votes.Reasons(), "; ") }
+
+func (e overruledError) Unwrap() (causes []error) {
+	for _, m := range e.votes.Masters() {
+		switch m.Err.(type) {
+		case vetoError, delayError:
+			causes = append(causes, m)
+		}
+	}
+	return causes
 }
 
 // noteCheckedReport records the report from a master's latest check, so that a watch begins with

@@ -60,6 +60,7 @@ func (s *situation) requireGaveWay(err, kind error) {
 	s.Helper()
 	require.ErrorIs(s, err, kind)
 	require.ErrorContains(s, err, "with a quorum of")
+	require.ErrorAs(s, err, new(redlock.Finding))
 }
 
 // There are more locks than the client reports findings for.
