@@ -9,11 +9,14 @@ import (
 // launchers lists the programs that run the rest of their arguments as a command, each with its
 // options that take the next argument as their value.
 var launchers = map[string][]string{
-	"env":    {"-u", "--unset", "-C", "--chdir"},
-	"ionice": {"-c", "--class", "-n", "--classdata"},
-	"nice":   {"-n", "--adjustment"},
-	"nohup":  nil,
-	"setsid": nil,
+	"chrt":    nil,
+	"env":     {"-u", "--unset", "-C", "--chdir"},
+	"ionice":  {"-c", "--class", "-n", "--classdata"},
+	"nice":    {"-n", "--adjustment"},
+	"nohup":   nil,
+	"setsid":  nil,
+	"stdbuf":  {"-i", "--input", "-o", "--output", "-e", "--error"},
+	"taskset": nil,
 }
 
 // detaches reports whether a command line runs its program through setsid without --wait. The
@@ -42,7 +45,13 @@ func detaches(args []string) bool {
 
 // isSetting reports whether arg is meant for the launcher itself.
 func isSetting(launcher, arg string) bool {
-	return strings.HasPrefix(arg, "-") || launcher == "env" && strings.Contains(arg, "=")
+	switch {
+	case strings.HasPrefix(arg, "-"):
+		return true
+	case launcher == "chrt" || launcher == "taskset": // a priority, a mask or a list of CPUs
+		return strings.Trim(arg, "0123456789abcdefABCDEFx,:-") == ""
+	}
+	return launcher == "env" && strings.Contains(arg, "=")
 }
 
 // isWaitOption reports whether an option of setsid is --wait, an abbreviation of it, or a group of

@@ -29,6 +29,9 @@ func TestRunAndLeadNeverLetSetsidHideAFailure(t *testing.T) {
 		"nice -5 ionice -c3 setsid":              exitUsage,
 		"env -u NAME A=b nice setsid":            exitUsage,
 		"env --unset=NAME - /usr/bin/env setsid": exitUsage,
+		"stdbuf -oL -e 0 setsid":                 exitUsage,
+		"taskset -c 0 setsid":                    exitUsage,
+		"chrt -b 0 setsid":                       exitUsage,
 
 		"setsid --wait":        failed,
 		"setsid -w":            failed,
