@@ -140,6 +140,16 @@ var commandsWithMasters = []string{
 	"run --key k true", "lead --key k true", "status k", "list", "revoke k", "doctor", "bench",
 }
 
+// The library's advice shows a password in a URL, which these commands refuse as an argument.
+func TestRunAndLeadSayWhereAMissingPasswordBelongs(t *testing.T) {
+	const noAuth = "-NOAUTH Authentication required."
+	master := masterstest.Answering(t, map[string]string{"TIME": noAuth, "INFO": noAuth, "EVAL": noAuth, "EVALSHA": noAuth})
+
+	for _, command := range []string{"run", "lead"} {
+		execute(envWith(master), command, "--key=k", "true").assertExit(t, exitNoQuorum, passwordPlaces)
+	}
+}
+
 func TestCommandsHaveAStatusForAServerThatTheyCannotUse(t *testing.T) {
 	// One fake server replies like a Sentinel, and the other like a master that requires a password.
 	const noAuth = "-NOAUTH Authentication required."
