@@ -8,7 +8,13 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
+	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
+	"github.com/quorumlock/quorumlock/chaos/live/sentinel"
+	"github.com/quorumlock/quorumlock/internal/rejoin"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -31,4 +37,34 @@ func TestRollingRestartOfServersRefusesNoLock(t *testing.T) {
 		mustAcquire(t, c.client(opts...), fmt.Sprint("up ", master))
 		<-pause
 	}
+}
+
+func TestAcquireIsRefusedAfterTheMasterOfASentinelGroupLosesLocks(t *testing.T) {
+	// The long DownAfter keeps the Sentinels from starting a failover.
+	settings := chaos.Sentinel{DownAfter: time.Minute}
+	group, err := sentinel.Start(t.Context(), masterstest.NewPool(t, masters.Process), settings)
+	require.NoError(t, err)
+	t.Cleanup(func() { assert.NoError(t, group.Close()) })
+	newClient := func() *redlock.Client {
+		master := group.NewClient()
+		t.Cleanup(func() { master.Close() })
+		return unstartedClient(t, list(master))
+	}
+	master := group.Master.Client()
+	masterstest.Do(t, master, "CONFIG", "SET", "maxmemory-policy", "volatile-lru")
+	before := newClient()
+	mustAcquire(t, before, "evicted")
+
+	masterstest.Do(t, master, "CONFIG", "SET", "maxmemory", "1")
+	eventually(t, "the lock is evicted", func() bool { return master.Exists(bounded(t), "evicted").Val() == 0 })
+	masterstest.Do(t, master, "CONFIG", "SET", "maxmemory", "0")
+
+	requireDelay(t, before, rejoin.Evicted)
+	after := newClient()
+	mustAcquire(t, after, "lost") // a new client sees a server with room
+
+	require.NoError(t, group.Master.Kill(bounded(t)))
+	require.NoError(t, group.Master.Restart(bounded(t)))
+
+	requireDelay(t, after, rejoin.Restarted)
 }
