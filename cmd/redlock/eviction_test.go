@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
@@ -64,6 +65,45 @@ func TestRunAddsTheWatchOfACacheToItsWait(t *testing.T) {
 			assertFile(t, log, "ran\n")
 		})
 	}
+}
+
+// On a cache that is completely full, the run's own connections and scripts cause evictions.
+func TestRunWaitsSilentlyForACacheThatEvictsOnlyAsTheRunStarts(t *testing.T) {
+	t.Parallel()
+	c := startCache(t)
+	r, printed := dailyRunner(t, "k", "--masters", c.masters[0].Addr())
+	r.wait = waitLimit(r.ttl / 2)
+	opts, err := r.options()
+	require.NoError(t, err)
+	clients, err := r.masters.dial()
+	require.NoError(t, err)
+	defer clients.close()
+	locks, err := r.masters.newClient(clients, opts...)
+	require.NoError(t, err)
+	defer locks.Close()
+	require.NoError(t, r.start(bounded(t), locks))
+	c.evict()
+	c.do("CONFIG SET maxmemory 44mb")
+
+	l, err := r.acquire(locks, nil)
+
+	require.NoError(t, err)
+	giveBack(l)
+	assert.Empty(t, printed.String())
+}
+
+func TestRunExplainsAnEndlessWaitForACacheThatKeepsEvicting(t *testing.T) {
+	t.Parallel()
+	c := startCache(t)
+	p := startRedlockWith(t, mergeOutput, c.env(), "run", "--key=k", shortTTL, "--wait=forever", "true")
+
+	for ctx := bounded(t); len(p.lines) == 0; {
+		require.NoError(t, ctx.Err())
+		c.evict()
+		time.Sleep(100 * time.Millisecond)
+	}
+
+	p.skipTo("evicted keys, so")
 }
 
 func TestRunFailsOnACacheThatEvictsDuringTheWatch(t *testing.T) {
