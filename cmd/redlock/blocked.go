@@ -134,6 +134,7 @@ func (f *masterFlags) adviceOn(status redlock.Status, first int) (all []string) 
 	redirects := func(m redlock.MasterStatus) bool { return transport.Redirects(m.Err) }
 	for number := first; number < len(status.Slots); number++ {
 		slot := status.Slots[number]
+		all = append(all, describeFailures(transport.SlotKey(status.Name, number), slot.Holders...)...)
 		hasStrayKey := slot.State == redlock.StateFree && slices.ContainsFunc(slot.Masters, held)
 		firstKnown := status.Slots[first].State != redlock.StateUnknown
 		switch b := findBlockage(status, number); {

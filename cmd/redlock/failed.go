@@ -38,6 +38,17 @@ func (r *runner) status(ctx context.Context, locks *redlock.Client) redlock.Stat
 
 func hasFailed(h redlock.Holder) bool { return failedjob.IsMarked(h) }
 
+// describeFailures returns a line for each of the holders whose job has failed.
+func describeFailures(key string, holders ...redlock.Holder) (lines []string) {
+	for _, h := range holders {
+		if hasFailed(h) {
+			lines = append(lines, fmt.Sprintf("lock %q: the command failed under %s, whose minimum hold keeps it from "+
+				"starting again", key, cmp.Or(h.Owner, "another client")))
+		}
+	}
+	return lines
+}
+
 // checkFailure returns an error if a failed job has kept this run from the lock or from one of its
 // slots. refusal is the error of acquire.
 func (r *runner) checkFailure(locks *redlock.Client, signals <-chan os.Signal, refusal error) error {

@@ -72,6 +72,7 @@ func TestRunTakesNoOwnerNameForAFailure(t *testing.T) {
 	c.startHeld("--owner=web (failed)", "true").wait().assertExit(t, 0)
 
 	c.runUnlessHeld().assertSilentExit(t, 0)
+	assert.NotContains(t, execute(c.env(), "status", "k").stdout, "the command failed")
 }
 
 // Only one master has received the release.
@@ -87,7 +88,8 @@ func TestCommandsRecognizeAFailedJobOnMastersThatMissedItsRelease(t *testing.T) 
 	for _, args := range [][]string{{"status", "k"}, {"list"}} {
 		got := execute(c.env(), args...)
 		assert.Contains(t, got.stdout, "web (minimum hold)", "%v", got)
-		assert.NotContains(t, got.stdout, "failed", "%v", got)
+		assert.Contains(t, got.stdout, `lock "k": `+failedUnderWeb, "%v", got)
+		assert.NotContains(t, got.stdout, "(failed)", "%v", got)
 	}
 
 	execute(c.env(), "revoke", "k", "--finished", "--owner", "web", "--all").assertExit(t, 0)
