@@ -21,14 +21,11 @@ func TestRunAndLeadPrintNothingAboutACache(t *testing.T) {
 	}
 }
 
-// The masters are caches, one is a replica, and the lock has a second holder that uses only the first master.
+// The masters are caches, one is a replica, and the lock has a holder that uses only the first master.
 func TestSubcommandsDoNotPrintTheLibrarysLog(t *testing.T) {
 	t.Parallel()
 	c := startServers(t, 5)
-	for _, urls := range [][]string{c.urls()[:1], c.urls()} {
-		holder := startRedlock(t, envWith(urls...), "run", "--key=k", longTTL, testBinary(t), politeJob)
-		holder.requireLine("started")
-	}
+	startRedlock(t, envWith(c.urls()[0]), "run", "--key=k", longTTL, testBinary(t), politeJob).requireLine("started")
 	c.do("CONFIG SET maxmemory-policy volatile-lru")
 	c.onMaster(4).do("REPLICAOF 127.0.0.1 0")
 	commands := [][]string{
