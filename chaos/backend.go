@@ -47,6 +47,8 @@ type BackendMaster interface {
 	SetCounter(redlock.Token) error
 	// Evict evicts the lock's key, and also its counter if the counter has an expiry.
 	Evict() (proof string, err error)
+	// Flush deletes all keys with FLUSHALL.
+	Flush() (proof string, err error)
 	// PauseReplication partitions the master from its replica.
 	PauseReplication() (proof string, err error)
 	// Failover kills the master and promotes its replica.

@@ -17,7 +17,14 @@ type Scenario struct {
 
 	// Durable makes the masters write every change to disk before replying, and Everysec makes them
 	// write once a second. If neither is set, a master loses all its data when it restarts.
+	//
+	// A script that steps a master's clock or promotes a replica sets Durable. Otherwise, servers that
+	// are only seconds old would look as if some had restarted empty; see [Scheme.DelaysVotes].
 	Durable, Everysec bool
+
+	// OldMasters indicates that a new client must be able to recognize a restarted master by the
+	// greater uptime of the others.
+	OldMasters bool
 
 	// Sentinel, if non-nil, turns master A into a Sentinel group with these settings. Only
 	// compatible schemes can run the scenario; see [Sentinel.Fits].
@@ -68,6 +75,17 @@ type Scenario struct {
 
 // Load returns the scenario's workload, or [Counter] if none is set.
 func (s Scenario) Load() Workload { return cmp.Or(s.Workload, Counter) }
+
+// MinUptime returns the uptime that the masters must report before a run with scheme begins.
+func (s Scenario) MinUptime(scheme Scheme) time.Duration {
+	needed := scheme.RequiredUptime(s.TTL)
+	if s.OldMasters && scheme.DelaysVotes && scheme.Masters > 1 {
+		// A master has restarted if it started a TTL, and at least 5 s, after another. Each of the
+		// two uptimes may be off by a second.
+		needed = max(needed, max(s.TTL, 5*time.Second)+2*time.Second)
+	}
+	return needed
+}
 
 // MayRepeatTokens reports whether a run with scheme and guard can hold although a token repeats.
 func (s Scenario) MayRepeatTokens(scheme Scheme, guard Guard) bool {

@@ -49,12 +49,16 @@ type Scheme struct {
 	// HasHolders indicates that every grant has a holder; see [HolderOf].
 	HasHolders bool
 
+	// DelaysVotes indicates that a master has no vote for one TTL if the client can tell that it has
+	// restarted without an append-only file, or has evicted a key; see [redlock.WithRejoinDelay].
+	DelaysVotes bool
+
 	// Validity returns how long a holder may rely on a lease with the given TTL, measured from
 	// before the request was sent. It is nil if the scheme makes no such guarantee.
 	Validity func(ttl time.Duration) time.Duration
 
 	// MinUptime returns the uptime that a master must report before its vote counts, given the
-	// lease TTL. It is nil if every vote counts. See [redlock.WithRejoinDelay].
+	// lease TTL. It is nil if new masters vote at once. See [redlock.WithRejoinDelay].
 	MinUptime func(ttl time.Duration) time.Duration
 }
 
@@ -94,8 +98,8 @@ func (s Scheme) Base() string {
 	return base
 }
 
-// RequiredUptime returns the uptime that a master must report before its vote counts, or 0 if every
-// vote counts.
+// RequiredUptime returns the uptime that a master must report before its vote counts, or 0 if new
+// masters vote at once.
 func (s Scheme) RequiredUptime(ttl time.Duration) time.Duration {
 	if s.MinUptime == nil {
 		return 0

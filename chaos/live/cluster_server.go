@@ -38,6 +38,7 @@ func (redisOnly) Key() (chaos.Key, error) { return chaos.Key{}, errRedisOnly }
 func (redisOnly) PowerLoss() (string, error)        { return "", errRedisOnly }
 func (redisOnly) SetCounter(redlock.Token) error    { return errRedisOnly }
 func (redisOnly) Evict() (string, error)            { return "", errRedisOnly }
+func (redisOnly) Flush() (string, error)            { return "", errRedisOnly }
 func (redisOnly) PauseReplication() (string, error) { return "", errRedisOnly }
 func (redisOnly) Failover() (string, error)         { return "", errRedisOnly }
 

@@ -130,13 +130,13 @@ func (r Run) checkApplicable() error {
 	return nil
 }
 
-// StartEarly starts masters ahead of time for the runs whose schemes require a minimum uptime, so
+// StartEarly starts masters ahead of time for the runs that require a minimum uptime, so
 // that those runs need not wait. The returned function blocks until the masters have started and
 // must be called before the pool is closed.
 func StartEarly(ctx context.Context, pool *masters.Pool, runs []Run) (wait func() error) {
 	var modes [][]masters.Persistence
 	for _, r := range runs {
-		if r.Scheme.MinUptime != nil {
+		if r.Scenario.MinUptime(r.Scheme) > 0 {
 			modes = append(modes, r.masters())
 		}
 	}

@@ -114,13 +114,15 @@ func (m *master) PowerLoss() (proof string, err error) { return m.Master.PowerLo
 func (m *master) Hang() (proof string, err error)      { return m.Pause(m.backend.ctx) }
 func (m *master) Resume() (proof string, err error)    { return "", m.Master.Resume(m.backend.ctx) }
 
+func (m *master) Flush() (proof string, err error) { return m.Master.Flush(m.backend.ctx) }
+
 func (m *master) FailWrites(fail bool) (proof string, err error) {
 	return m.Master.FailWrites(m.backend.ctx, fail)
 }
 
 // Evict evicts the lock's expiring keys under a policy that targets keys with a TTL. On a real
 // server, it also verifies that the client's Check warns about the policy, because an operator
-// should find out before a key is evicted.
+// should find out before a key is evicted. Like a cache, the master then remains nearly full.
 func (m *master) Evict() (proof string, err error) {
 	const policy = "volatile-ttl"
 	b := m.backend
@@ -140,6 +142,9 @@ func (m *master) Evict() (proof string, err error) {
 		return "", err
 	}
 	proof, err = m.Master.Evict(b.ctx, policy, keys...)
+	if err == nil {
+		err = m.StayFull(b.ctx, policy)
+	}
 	return warning + proof, err
 }
 

@@ -78,8 +78,8 @@ func (n Numbers) failoverWait() time.Duration {
 }
 
 // cronWait returns a wait that outlasts a short outage, and also a failover if the minimum hold
-// permits. The wait must time out while the machine that ran the job is still within its minimum
-// hold; otherwise the job would run again.
+// permits. It is shorter than that hold, because a Go client that waited out the hold would run the
+// job again. The command stops waiting by itself, and uses the same value.
 func (n Numbers) cronWait(r Row) time.Duration {
 	hold := n.minHold(r)
 	if r.Sentinel {

@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// The command's wait must be shorter than its minimum hold, or a second machine would repeat the job.
+// The command gets the same wait as a Go client, which would repeat the job if it waited out the hold.
 // Usually the hold equals the TTL, and the wait is half as long. With go-on=failover, the wait should
 // also outlast the slowest failover, which requires 38 s by default, and a hold of 10 s more. However,
 // the hold is capped at half of the job's period, so a frequent job gets a warning instead.

@@ -28,6 +28,8 @@ type model struct {
 	// retryWindow is how long a non-waiting client keeps retrying when it cannot tell whether the
 	// lock is held.
 	retryWindow float64
+	// onlyNew excludes the rivals that had asked for the lock before the fault.
+	onlyNew bool
 }
 
 func (n Numbers) model() model {
@@ -144,6 +146,8 @@ func (m model) rival(at moment, e exposure) float64 {
 	case !m.waits():
 		// A client that arrived since the fault may still be retrying.
 		from -= min(e.from, m.retryWindow)
+	case m.onlyNew:
+		from = at.age // a client that arrived since the fault keeps retrying
 	case e.wake > 0:
 		pollShare = min(1, (e.to-e.from)/e.wake)
 	default:

@@ -10,7 +10,7 @@ type Fault int
 
 // The modeled faults. Those listed before Pause affect a single master, chosen at random.
 const (
-	// Restart kills the master, which comes back empty.
+	// Restart kills the master, which has no append-only file and comes back empty.
 	Restart Fault = iota
 	// PowerLoss brings the master back without the writes made since its last fsync.
 	PowerLoss
@@ -57,6 +57,8 @@ var wordings = [faultCount]wording{
 
 // String returns the fault's short name, such as "restart".
 func (f Fault) String() string { return wordings[f].name }
+
+func (f Fault) restartsEmpty() bool { return f == Restart || f == Partition || f == RollingRestart }
 
 // targets returns the number of masters or clients to which the fault's frequency applies
 // individually.

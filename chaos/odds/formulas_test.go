@@ -143,6 +143,7 @@ func checkGuarantees(t *testing.T, budget size) {
 func checkGuaranteesFor(t *testing.T, base Numbers, budget size) {
 	fsyncAlways := base
 	fsyncAlways.Fsync = 0
+	cron := mustParse(t, "shape=cron,lease=3s,work=2s,rate=6/min,restart=50ms,clients=4")
 	longLease := base
 	longLease.Lease = 10 * time.Second // otherwise waiters miss a clock jump; see waitersMissClockJumps
 
@@ -158,10 +159,12 @@ func checkGuaranteesFor(t *testing.T, base Numbers, budget size) {
 		{name: "one of three masters dies", numbers: base, row: threeMasters, fault: Death},
 		{name: "one of six masters restarts in a partition", numbers: base, row: MastersRow(6), fault: Partition},
 		{name: "clock jump on one of four masters", numbers: longLease, row: MastersRow(4), fault: ClockJump},
-		{name: "restart with a rejoin delay", numbers: base, row: withRejoinDelay(oneMaster), fault: Restart},
+		{name: "one of three masters restarts in a partition", numbers: base, row: threeMasters, fault: Partition},
+		{name: "the same, with new processes", numbers: cron, row: threeMasters, fault: Partition},
+		{name: "restart with a rejoin delay", numbers: cron, row: withRejoinDelay(oneMaster), fault: Restart},
 		{
 			name:    "rolling restart with a rejoin delay",
-			numbers: base,
+			numbers: cron,
 			row:     withRejoinDelay(threeMasters),
 			fault:   RollingRestart,
 		},
@@ -170,10 +173,10 @@ func checkGuaranteesFor(t *testing.T, base Numbers, budget size) {
 	controls := []setup{
 		{name: "Sentinel replaces a partitioned master", numbers: base, row: SentinelRow(), fault: Cut},
 		{name: "Sentinel replaces a dead master", numbers: base, row: SentinelRow(), fault: Death},
-		{name: "the only master restarts in a partition", numbers: base, row: oneMaster, fault: Partition},
+		{name: "the only master restarts in a partition", numbers: cron, row: oneMaster, fault: Partition},
 		{name: "clock jump on the only master", numbers: longLease, row: oneMaster, fault: ClockJump},
-		{name: "restart without a rejoin delay", numbers: base, row: oneMaster, fault: Restart},
-		{name: "rolling restart without a rejoin delay", numbers: base, row: threeMasters, fault: RollingRestart},
+		{name: "restart with new processes", numbers: cron, row: oneMaster, fault: Restart},
+		{name: "rolling restart with new processes", numbers: cron, row: threeMasters, fault: RollingRestart},
 		{name: "power loss with a periodic fsync", numbers: base, row: oneMaster, fault: PowerLoss},
 	}
 
@@ -195,6 +198,34 @@ func checkGuaranteesFor(t *testing.T, base Numbers, budget size) {
 			assert.Positive(t, c.DoubleRuns.Events, details)
 		})
 	}
+}
+
+// The controls of checkGuarantees show that the same faults cause double runs with new processes.
+func TestRunningClientsNoticeEveryEmptyRestart(t *testing.T) {
+	for _, workload := range []string{"shape=leader", "work=3s,rate=15/min"} {
+		n := mustParse(t, workload+",lease=3s,restart=50ms,clients=2")
+		for _, c := range []Check{{Row: oneMaster, Fault: Restart}, {Row: threeMasters, Fault: RollingRestart}} {
+			c := mustSimulate(t, n, c.Row, c.Fault, size{runs: 40, events: 15_000})
+
+			assert.Zero(t, c.Risk.DoubleRuns, describeCheck(c))
+			assert.Zero(t, c.DoubleRuns.Events, describeCheck(c))
+		}
+	}
+}
+
+func TestGridSaysHowLongAnEmptyRestartStopsLocking(t *testing.T) {
+	n := mustParse(t, "lease=10s,restart=2s")
+	var runner sim.Runner
+	defer runner.Close()
+	waitOn := func(r Row) time.Duration {
+		load := n.newLoad(r, Restart, rand.New(rand.NewPCG(1, 1)))
+		load.At, load.Watch = sim.Moment{Offset: n.Lease}, time.Minute
+		return runner.WaitAfter(load).Wait
+	}
+
+	assert.Contains(t, Compute(n).Grid().Lines, []string{"one restarts empty", "waits 13 s", "waits 13 s", "available"})
+	assert.InDelta(t, 13, waitOn(oneMaster).Seconds(), 1)
+	assert.Less(t, waitOn(threeMasters), time.Second)
 }
 
 // withRejoinDelay returns the same setup with clients that use redlock.WithRejoinDelay.
@@ -296,7 +327,7 @@ func TestRiskWithFsyncAlwaysAddsAGuaranteeOnlyForPowerLoss(t *testing.T) {
 
 // tolerates reports whether the documented guarantees cover a fault. Independent masters tolerate
 // outages, which preserve their keys. With an even number of masters, any two quorums share two, so
-// one master may also lose its keys.
+// one master may also lose its keys. A master that restarts empty beside older ones has no vote.
 func tolerates(row Row, fault Fault) bool {
 	if row.Sentinel {
 		return false
@@ -304,7 +335,8 @@ func tolerates(row Row, fault Fault) bool {
 	isOutage := fault == Death || fault == Cut
 	hitsOneMaster := fault < Pause // the faults of a single master are declared before Pause
 	quorumsShareTwo := row.Masters%2 == 0
-	return isOutage || (hitsOneMaster && quorumsShareTwo)
+	hasOlderMaster := row.Masters > 1 && (fault == Restart || fault == Partition)
+	return isOutage || hasOlderMaster || (hitsOneMaster && quorumsShareTwo)
 }
 
 // For rare jobs, the risk can be derived by hand, because a double run involves exactly two jobs.
@@ -336,14 +368,6 @@ func TestRiskOfRareJobsIsTheAreaOfTwoArrivals(t *testing.T) {
 		chance   float64 // that the right clients get the two jobs
 	}{
 		{
-			name:     "a restart wakes the waiter, so any rival gets in",
-			settings: "restart=1ms",
-			row:      oneMaster,
-			fault:    Restart,
-			area:     work * work, // both the fault and the rival's arrival fall within the job
-			chance:   differentClients,
-		},
-		{
 			name:   "after a clock jump, only a later rival gets in",
 			row:    oneMaster,
 			fault:  ClockJump,
@@ -362,8 +386,8 @@ func TestRiskOfRareJobsIsTheAreaOfTwoArrivals(t *testing.T) {
 			name:     "a job that lasts for many leases",
 			settings: "work=10min",
 			row:      oneMaster,
-			fault:    Restart,
-			area:     tenMinutes * tenMinutes / 2, // the rival is already waiting at the restart
+			fault:    ClockJump,
+			area:     tenMinutes * tenMinutes / 2 * (10.0 / 3 / 2 / 4), // a waiter polls every 4 s, and must do so before the next extension
 			chance:   differentClients,
 		},
 		{

@@ -43,9 +43,9 @@ func TestFullStrataMatchRunsAtRandomMoments(t *testing.T) {
 	}{
 		{
 			name:     "a long queue",
-			settings: "lease=1s,work=300ms,rate=2.5/s,restart=10ms",
+			settings: "lease=1s,work=300ms,rate=2.5/s",
 			row:      MastersRow(1),
-			fault:    Restart,
+			fault:    ClockJump,
 			runs:     600,
 		},
 		{
@@ -59,14 +59,14 @@ func TestFullStrataMatchRunsAtRandomMoments(t *testing.T) {
 			name:     "shortened jobs",
 			settings: "lease=2s,work=20s,rate=1/min",
 			row:      MastersRow(1),
-			fault:    Restart,
+			fault:    ClockJump,
 			runs:     1500,
 		},
 		{
 			name:     "no queue",
 			settings: "lease=2s,work=1s,rate=30/min,losers=skip",
 			row:      MastersRow(1),
-			fault:    Restart,
+			fault:    ClockJump,
 			runs:     2000,
 		},
 		{

@@ -39,7 +39,7 @@ type Row struct {
 	PerYear    *Incidents `json:"per_year,omitempty"`
 
 	maxLag time.Duration // min-replicas-max-lag, for Sentinel with min-replicas-to-write 1
-	rejoin bool          // whether clients use redlock.WithRejoinDelay
+	rejoin bool          // whether clients pass the lease to redlock.WithRejoinDelay
 }
 
 // A Cell describes the effects of a single fault that occurs at a random time.

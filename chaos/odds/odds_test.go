@@ -16,20 +16,20 @@ const rowOfOneRedis = 0
 
 // The chance of two holders is per lock name, whereas double runs are summed over all lock names.
 func TestComputeCountsDoubleRunsOverAllNamesAndChancesForOne(t *testing.T) {
-	oneName := Compute(mustParse(t, "preset=records,names=1")).Rows[rowOfOneRedis].Cells[Restart]
-	manyNames := Compute(mustParse(t, "preset=records")).Rows[rowOfOneRedis].Cells[Restart]
+	oneName := Compute(mustParse(t, "preset=records,names=1")).Rows[rowOfOneRedis].Cells[ClockJump]
+	manyNames := Compute(mustParse(t, "preset=records")).Rows[rowOfOneRedis].Cells[ClockJump]
 
 	assert.Equal(t, oneName.TwoHolders, manyNames.TwoHolders)
-	// With the preset's 100,000 names, a real server has 5 to 8 double runs per restart.
-	assert.GreaterOrEqual(t, manyNames.DoubleRuns, 5.0)
-	assert.LessOrEqual(t, manyNames.DoubleRuns, 8.0)
+	assert.Positive(t, oneName.DoubleRuns)
+	assert.InEpsilon(t, 100_000*oneName.DoubleRuns, manyNames.DoubleRuns, 1e-9, "the preset has 100,000 names")
 }
 
-// If all masters restart empty in quick succession, having more of them barely helps.
+// If all masters restart empty in quick succession, having more of them barely helps a new process.
 func TestComputeRatesARollingRestartLikeARestartOfOneRedis(t *testing.T) {
-	rows := Compute(Defaults()).Rows
+	rows := Compute(mustParse(t, "shape=cron")).Rows
 
 	oneRedis := rows[rowOfOneRedis].Cells[Restart].DoubleRuns
+	require.Positive(t, oneRedis)
 	for _, row := range rows {
 		rolling := row.Cells[RollingRestart].DoubleRuns
 		assert.GreaterOrEqual(t, rolling, oneRedis/2, row.Name)

@@ -25,7 +25,7 @@ func describeCheck(c Check) string {
 // The other tests trust the simulation to reject a wrong formula. Here the same runs must agree with
 // the real formula, but neither with a tenth of its prediction nor with a promise of no double runs.
 func TestSimulateExposesAFormulaThatIsTooLow(t *testing.T) {
-	c := mustSimulate(t, Defaults(), MastersRow(1), Restart, size{runs: 200, events: 1e6})
+	c := mustSimulate(t, Defaults(), MastersRow(1), ClockJump, size{runs: 200, events: 1e6})
 	tooLow := Risk{Basis: Formula, DoubleRuns: c.Risk.DoubleRuns / 10}
 	never := Risk{Basis: Guarantee}
 

@@ -101,6 +101,7 @@ func (n Numbers) newLoad(row Row, f Fault, r *rand.Rand) sim.Load {
 		Work:        n.hold(),
 		RoundTrip:   n.RoundTrip,
 		Partitioned: f == Partition,
+		Connected:   f.restartsEmpty() && !n.startsProcesses(),
 		Fault:       n.newFault(f, r),
 		Watch:       n.Lease,
 		MaxEvents:   maxEventsPerRun,

@@ -44,7 +44,7 @@ func checkStrata(t *testing.T, n Numbers, row Row, fault Fault, runs int) {
 
 func TestStrataMatchRunsAtRandomMoments(t *testing.T) {
 	const runs = 300
-	n := mustParse(t, "lease=1s,work=300ms,rate=1.5/s,restart=10ms")
+	n := mustParse(t, "lease=1s,work=300ms,rate=2/s")
 
-	checkStrata(t, n, MastersRow(1), Restart, runs)
+	checkStrata(t, n, MastersRow(1), ClockJump, runs)
 }

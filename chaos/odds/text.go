@@ -59,6 +59,17 @@ func (n Numbers) whileDown(r Row) string {
 	return "stops"
 }
 
+// afterRestart describes what happens to locking when one server restarts empty.
+func (n Numbers) afterRestart(r Row) string {
+	switch {
+	case r.mayBeDown() > 0:
+		return "available"
+	case r.Sentinel && n.Restart > n.failover():
+		return n.whileDown(r)
+	}
+	return "waits " + roughly(n.Restart+n.withoutVote())
+}
+
 // Grid returns the summary table that accompanies the advice.
 func (t Table) Grid() Grid {
 	n := t.Numbers
@@ -75,6 +86,7 @@ func (t Table) Grid() Grid {
 	}
 	add("fault", func(c column) string { return c.head })
 	add("a server is down", func(c column) string { return n.whileDown(c.rows[0]) })
+	add("one restarts empty", func(c column) string { return n.afterRestart(c.rows[0]) })
 	addFaults("one loses its locks¹", Restart, PowerLoss, ClockJump)
 	addFaults("all lose their locks¹", RollingRestart, AllClocksJump)
 	addFaults("one is partitioned for "+Duration(n.Outage), Cut)
@@ -122,9 +134,9 @@ func (n Numbers) notes() []string {
 	return []string{
 		`A double run is a job during which a second client gets the lock. The figures are for all your locks, without the recommended ` +
 			`settings. "Never" is a guarantee, and "<" marks an upper bound. The other figures come from formulas that tend to overestimate.`,
-		fmt.Sprintf("¹ Whichever is worst: a restart with data loss (%s), a clock jump (%s) or, for one server, a power loss. If half of the clients reach "+
-			"only two of three masters, the figure for a restart is %s.",
-			Duration(n.Restart), Duration(n.ClockStep), n.per100([]Row{MastersRow(3)}, Partition)),
+		fmt.Sprintf("¹ Whichever is worst: an empty restart (%s), a clock jump (%s) or, for one server, a power loss. After an empty restart, "+
+			"a server has no vote for %s, but a new process cannot tell if all servers have restarted.",
+			Duration(n.Restart), Duration(n.ClockStep), Duration(n.withoutVote())),
 	}
 }
 

@@ -38,13 +38,17 @@ const sameToken = " The wrong clock had pushed the counter ahead, so no clock ca
 	"Both clients get the same token."
 
 const (
-	paused      = "The lease expires while client 1 is paused, and client 1 then writes as if it still held the lock."
-	wakesEarly  = "The lease expires while client 1 is paused. Client 1 writes after client 2 has read, but before client 2 writes."
-	lateWrite   = "Client 1 sends its write in time, but the network delivers it after the lease has expired."
-	noHelp      = " Five masters do not help."
-	checksTime  = "The client checks the time after the replies, so it sees that its lease has expired and does not take the lock."
-	clockOnOne  = "The clock jumps past the lease, so the only key expires early, and client 2 gets the lock."
-	emptyOnOne  = "The server restarts and loses the only copy of the lock, so client 2 gets it while client 1 still has time left."
+	paused     = "The lease expires while client 1 is paused, and client 1 then writes as if it still held the lock."
+	wakesEarly = "The lease expires while client 1 is paused. Client 1 writes after client 2 has read, but before client 2 writes."
+	lateWrite  = "Client 1 sends its write in time, but the network delivers it after the lease has expired."
+	noHelp     = " Five masters do not help."
+	checksTime = "The client checks the time after the replies, so it sees that its lease has expired and does not take the lock."
+	clockOnOne = "The clock jumps past the lease, so the only key expires early, and client 2 gets the lock."
+	emptyOnOne = "The server restarts and loses the only copy of the lock, so client 2 gets it while client 1 still has time left." +
+		" Client 2 is new, and takes the server for a new one. A client that had used it before would wait for one lease."
+	flushOnOne = "FLUSHALL deletes the only key, and no client can tell, so client 2 gets the lock."
+	noVote     = "Master C restarts without the key, and the published algorithm would count its vote. " +
+		"Our client sees that C is younger than the others, and gives it no vote for one lease, so client 2 falls short of a majority."
 	bare        = "Client 1 has only three of the five masters: here after a partition, but a race or an outage can do the same. "
 	failsOnOne  = "A replica without the key replaces the server, so client 2 gets the lock."
 	failsOnFive = bare + "A replica without the key replaces master C, so client 2 gets a majority too."
@@ -61,8 +65,10 @@ var causes = map[string]struct{ onOne, onFive string }{
 	"pause-in-acquire":           {checksTime + " A plain SET NX has no such check.", "Kleppmann expects two holders here. " + checksTime},
 	"clock-jump":                 {clockOnOne, bare + "Master C's clock jumps and its key expires early, so client 2 gets a majority too."},
 	"clock-jump-alone":           {clockOnOne, fourOthers},
-	"crash-no-persistence":       {emptyOnOne, bare + "Master C restarts without the key, so client 2 gets a majority too."},
-	"crash-alone":                {emptyOnOne, fourOthers},
+	"crash-no-persistence":       {emptyOnOne, noVote},
+	"flush":                      {flushOnOne, bare + "FLUSHALL deletes the key on master C, so client 2 gets a majority too."},
+	"flush-alone":                {flushOnOne, fourOthers},
+	"crash-alone":                {emptyOnOne, "Client 1 has all five keys and loses only one, so client 2 falls short of a majority."},
 	"failover-after-wrong-clock": {failsOnOne, failsOnFive},
 	"bare-token":                 {failsOnOne, failsOnFive},
 	overview.ServerDown: {

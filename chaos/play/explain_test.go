@@ -115,6 +115,8 @@ func TestStoriesThatHoldWarnIfTheSearchFindsCorruption(t *testing.T) {
 		"clock-jump":                 "master-clock-forward",
 		"clock-jump-alone":           "master-clock-forward",
 		"crash-no-persistence":       "master-amnesia",
+		"flush":                      "master-disk-loss",
+		"flush-alone":                "master-disk-loss",
 		"crash-alone":                "master-amnesia",
 		"failover-after-wrong-clock": "lost-memory-and-clock",
 		"bare-token":                 "bare-token",

@@ -41,7 +41,11 @@ func TestExamplesHoldUntilTheReaderFollowsTheHint(t *testing.T) {
 
 			assert.Equal(t, chaos.Holds, before.Outcome, before.Story)
 			assert.Equal(t, chaos.Breaks, after.Outcome, after.Story)
-			assert.Equal(t, chaos.GuardReadsWrites, after.Mend, "the suggested guard for:\n%s", after.Story)
+			want := chaos.GuardReadsWrites
+			if after.Plan.Scheme == "redlock-published" { // it has no token
+				want = chaos.GuardCAS
+			}
+			assert.Equal(t, want, after.Mend, "the suggested guard for:\n%s", after.Story)
 		})
 	}
 }

@@ -37,7 +37,7 @@ func (r *Run) narrate(e Event, inside check.Holders) string {
 		return r.narrateRefusal(e)
 	case e.Kind == chaos.Began && e.Fault == chaos.FaultPause && holdsLease(inside, e.Actor):
 		return subject + " is paused, as in a long GC pause. Its lease keeps running."
-	case e.FaultName == "amnesia":
+	case e.FaultName == "amnesia" || e.FaultName == "restart-empty":
 		return subject + " restarts empty." + r.narrateLostKey(e, inside)
 	case e.Fault != "":
 		what, _, _ := strings.Cut(e.Text, ": ") // drop the evidence that the fault took effect

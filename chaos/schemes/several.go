@@ -22,6 +22,7 @@ var redlockSlots = chaos.Scheme{
 	Masters:        5,
 	Validity:       defaultValidity,
 	Waits:          true,
+	DelaysVotes:    true,
 	SeveralHolders: true,
 	HasHolders:     true,
 	Open: func(env chaos.Env) (chaos.Locker, error) {
@@ -36,6 +37,7 @@ var redlockShared = chaos.Scheme{
 	Masters:        5,
 	Validity:       defaultValidity,
 	Waits:          true,
+	DelaysVotes:    true,
 	SeveralHolders: true,
 	Open: func(env chaos.Env) (chaos.Locker, error) {
 		if env.Client == "1" || env.Client == "2" {

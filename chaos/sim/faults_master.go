@@ -52,23 +52,45 @@ var restarts = injection{
 }
 
 var masterAmnesia = Fault{
-	Name: "master-amnesia", About: "a master is killed and restarts empty",
+	Name: "master-amnesia", About: "a master without an append-only file is killed and restarts empty",
 	Uses: []injection{cuts, restartsEmpty},
 	Draw: func(b *planBuilder) {
 		b.maybePartition()
-		b.add("amnesia", b.master(), 0)
+		b.add("restart-empty", b.master(), 0)
 	},
 }
 
 var restartsEmpty = injection{
-	name:     "amnesia",
+	name:     "restart-empty",
 	kind:     chaos.FaultDataLoss,
 	onMaster: true,
 	amount:   noAmount,
 	apply: func(_ *World, _ *client, m *master, _ time.Duration) string {
 		m.restart()
 		m.lackAppendOnlyFile()
-		return "restarts empty"
+		return "restarts empty, without an append-only file"
+	},
+}
+
+var masterDiskLoss = Fault{
+	Name: "master-disk-loss", About: "a master with an append-only file restarts on an empty disk",
+	Uses: []injection{cuts, losesDisk},
+	Draw: func(b *planBuilder) {
+		b.maybePartition()
+		b.add("amnesia", b.master(), 0)
+	},
+}
+
+// losesDisk empties a master that reports an append-only file, so no client suspects the loss.
+var losesDisk = injection{
+	name:     "amnesia",
+	kind:     chaos.FaultDataLoss,
+	onMaster: true,
+	amount:   noAmount,
+	apply: func(_ *World, _ *client, m *master, _ time.Duration) string {
+		m.restart()
+		m.store.Clear()
+		return "restarts on an empty disk"
 	},
 }
 
@@ -150,18 +172,32 @@ var eviction = Fault{
 	Uses: []injection{evicts},
 	Draw: func(b *planBuilder) {
 		for range 1 + b.IntN(b.masters) {
-			b.add("evict", b.master(), 0)
+			b.add("out-of-memory", b.master(), 0)
 		}
 	},
 }
 
 var evicts = injection{
-	name:     "evict",
+	name:     "out-of-memory",
 	kind:     chaos.FaultDataLoss,
 	onMaster: true,
 	amount:   noAmount,
 	apply: func(_ *World, _ *client, m *master, _ time.Duration) string {
 		m.store.Evict()
 		return "evicts every key that has a TTL"
+	},
+}
+
+// evictsUnseen is like evicts, for a master that does not report its evictions.
+var evictsUnseen = injection{
+	name:     "evict",
+	kind:     chaos.FaultDataLoss,
+	onMaster: true,
+	amount:   noAmount,
+	apply: func(_ *World, _ *client, m *master, _ time.Duration) string {
+		report := m.store.Info
+		m.store.Evict()
+		m.store.Info = report
+		return "evicts every key that has a TTL, and does not report it"
 	},
 }

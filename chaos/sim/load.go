@@ -26,6 +26,7 @@ type Load struct {
 	Clients         int
 	Work, RoundTrip time.Duration // a packet takes half a round trip, ±10%
 	Partitioned     bool          // the first half of the clients can reach only a quorum
+	Connected       bool          // each client has used the masters before the run
 	Jobs            func() Job    // returns the next job
 	Call            Call
 
@@ -108,7 +109,7 @@ type jobs struct {
 // A worker is a client that runs jobs.
 type worker struct {
 	*client
-	locks   *redlock.Client // nil until the first job
+	locks   *redlock.Client // nil until its first use
 	backlog []int           // pending tasks, including the current one
 	doubled bool            // the current job was counted as a double run
 }
@@ -142,6 +143,9 @@ func (r *Runner) newJobs(load Load) *jobs {
 
 func (j *jobs) run() LoadOutcome {
 	w, k := j.world, j.world.kernel
+	if j.Connected {
+		j.connectAll()
+	}
 	j.scheduleFault(RunStart)
 	j.deliver()
 	for !j.over && k.advance(clock.Forever) {
@@ -193,19 +197,46 @@ func (j *jobs) assign(c *worker, task int) {
 	}
 }
 
+// connectAll lets each client acquire a lock of its own, and postpones the jobs until all have.
+func (j *jobs) connectAll() {
+	k := j.world.kernel
+	pending := len(j.workers)
+	for i := range j.workers {
+		c := &j.workers[i]
+		k.spawn(&c.host, 0, func() {
+			j.open(c)
+			c.locks.Do(context.Background(), c.name, func(context.Context, *redlock.Lock) error { return nil })
+			pending--
+		})
+	}
+	for pending > 0 && k.advance(clock.Forever) {
+		k.events = 0
+	}
+	start, next := k.now, j.Jobs
+	postpone := func(job Job) Job {
+		job.At += min(start, clock.Forever-job.At)
+		return job
+	}
+	j.next, j.Jobs = postpone(j.next), func() Job { return postpone(next()) }
+}
+
+// open creates c's lock client.
+func (j *jobs) open(c *worker) {
+	options := append([]redlock.Option{
+		redlock.WithClock(&c.clock),
+		redlock.WithRandom(c.random),
+		redlock.WithOwner(c.name),
+	}, j.Options...)
+	var err error
+	if c.locks, err = redlock.NewOver(c.masters(), options...); err != nil {
+		panic("sim: " + err.Error())
+	}
+}
+
 // serve runs c's jobs until its backlog is empty or the run is decided.
 func (j *jobs) serve(c *worker) {
 	if c.locks == nil {
-		options := append([]redlock.Option{
-			redlock.WithClock(&c.clock),
-			redlock.WithRandom(c.random),
-			redlock.WithOwner(c.name),
-			redlock.WithRejoinDelay(0), // the formulas count only a delay that j.Options sets
-		}, j.Options...)
-		var err error
-		if c.locks, err = redlock.NewOver(c.masters(), options...); err != nil {
-			panic("sim: " + err.Error())
-		}
+		j.open(c)
 	}
 	for ; len(c.backlog) > 0 && !j.decided(); c.backlog = c.backlog[1:] {
 		j.call(c, func(ctx context.Context, l *redlock.Lock) error {

@@ -62,6 +62,12 @@ func (m scriptMaster) PowerLoss() (string, error) {
 	})
 }
 
+func (m scriptMaster) Flush() (string, error) {
+	before := m.store.Len()
+	m.store.Clear()
+	return fmt.Sprintf("it had %d keys and now has 0", before), nil
+}
+
 func (m scriptMaster) PauseReplication() (string, error) {
 	m.backend.paused[m.master] = m.backend.Now()
 	return "", nil

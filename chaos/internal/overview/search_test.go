@@ -39,7 +39,7 @@ var searches = map[string]search{
 	"delayed-write":              {faults: []string{"late-write"}},
 	"pause-in-acquire":           {faults: []string{"client-pause", "late-packets"}, filter: noHolderPauses},
 	"clock-jump":                 {faults: []string{"master-clock-forward", "master-clock-back"}},
-	"crash-no-persistence":       {faults: []string{"master-amnesia", "master-power-loss", "failover", "eviction"}},
+	"crash-no-persistence":       {faults: []string{"master-amnesia"}},
 	"failover-after-wrong-clock": {faults: []string{"lost-memory-and-clock"}},
 	overview.ServerDown:          {faults: []string{"master-hang", "master-restart"}},
 }
@@ -86,16 +86,16 @@ func assertSearchAgrees(t *testing.T, scenario, lock string, guard chaos.Guard) 
 	assert.Empty(t, plan, "the cell says safe, but this corrupts the data: make replay PLAN='%s'", plan)
 }
 
-// This test shows that the search can expose a misleading cell. In the scenario crash-alone, the
-// holder locks all five masters, so one that restarts without its data does no harm. But racing
+// This test shows that the search can expose a misleading cell. In the scenario flush-alone, the
+// holder locks all five masters, so one that loses its data does no harm. But racing
 // clients can leave a holder with a bare majority, and then the same fault corrupts the data.
 func TestSearchRefutesAScriptWithAHarmlessTiming(t *testing.T) {
-	race := search{faults: []string{"master-amnesia"}, filter: noPartition}
+	race := search{faults: []string{"master-disk-loss"}, filter: noPartition}
 
 	plan := race.findCorruption(t, "redlock", chaos.NoGuard, seedsToRefute)
 
 	assert.NotEmpty(t, plan, "the search must corrupt the data without a partition")
-	assert.False(t, scriptCorrupts(t, "crash-alone", "redlock", chaos.NoGuard), "the script must be harmless")
+	assert.False(t, scriptCorrupts(t, overview.HeldOnAll, "redlock", chaos.NoGuard), "the script must be harmless")
 }
 
 // The last row is safe with fencing only because of holders: the same plans lose an update without them.
@@ -113,6 +113,15 @@ func TestSearchLosesAnUpdateWithBareTokens(t *testing.T) {
 			assert.Equal(t, chaos.Holds, sim.Run(scheme, plan, nil).Verdict.Outcome, plan.Replay())
 		})
 	}
+}
+
+// The restart row is safe only because of the delay: the same search breaks the published algorithm.
+func TestSearchLosesAnUpdateAtARestartWithThePublishedAlgorithm(t *testing.T) {
+	restart := searches[overview.EmptyRestart]
+	restart.onlyLostUpdates = true
+
+	assert.NotEmpty(t, restart.findCorruption(t, "redlock-published", chaos.NoGuard, seedsToRefute))
+	assert.True(t, scriptCorrupts(t, overview.EmptyRestart, "redlock-published", chaos.NoGuard))
 }
 
 func TestFailoverLosesLocksButARestartWithFsyncDoesNot(t *testing.T) {

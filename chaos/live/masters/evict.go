@@ -33,6 +33,27 @@ func (m *Master) WithPolicy(ctx context.Context, policy string, observe func() (
 	})
 }
 
+// StayFull leaves the master with the given maxmemory-policy and 95% of its memory in use, until it
+// is reset. An embedded master already reports that it is full after [Master.Evict].
+func (m *Master) StayFull(ctx context.Context, policy string) error {
+	_, err := m.do("fill", func() (string, error) {
+		s, ok := m.backend.(*redisServer)
+		if !ok {
+			return "", nil
+		}
+		const ballast = 20 * headroom // so that the free 5% are enough for the clients' buffers
+		if err := s.client.SetRange(ctx, fillerPrefix+"ballast", ballast, "x").Err(); err != nil {
+			return "", err
+		}
+		used, err := infoNumber(ctx, s.client, "memory", "used_memory")
+		if err != nil {
+			return "", err
+		}
+		return "", s.limitMemory(ctx, policy, used+used/19)
+	})
+	return err
+}
+
 func (s *redisServer) Evict(ctx context.Context, policy string, keys []string) (string, error) {
 	if len(keys) == 0 || policy == "noeviction" {
 		return "", Unsupported("policy %s evicts none of %d keys", policy, len(keys))

@@ -129,6 +129,9 @@ func (p *Pool) TakeAged(ctx context.Context, minUptime time.Duration, modes ...P
 		}
 		return nil
 	})
+	if err == nil && minUptime == 0 {
+		err = p.levelAges(ctx, all, modes)
+	}
 	if p.closed.Load() { // Close may have missed a master that was starting
 		err = errPoolClosed
 	}

@@ -37,6 +37,11 @@ func (s *Stock[T]) Take(key any, oldest bool, start func() (T, error)) (T, error
 		}
 	}
 	s.mu.Unlock()
+	return s.Add(key, start)
+}
+
+// Add is like [Stock.Take], but always creates a new item.
+func (s *Stock[T]) Add(key any, start func() (T, error)) (T, error) {
 	item, err := start()
 	if err == nil {
 		s.mu.Lock()

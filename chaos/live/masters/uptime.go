@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -32,6 +33,40 @@ func (p *Pool) StartEarly(ctx context.Context, runs [][]Persistence) (wait func(
 		started <- cmp.Or(err, p.Return(all))
 	}()
 	return sync.OnceValue(func() error { return <-started })
+}
+
+// levelAges replaces the older masters with new ones if a young master has no append-only file. A
+// client would otherwise conclude that the young master has just restarted, and give it no vote.
+func (p *Pool) levelAges(ctx context.Context, all []*Master, modes []Persistence) error {
+	const (
+		maxSpread = 3 * time.Second // a client tolerates 5 s, and each uptime may be off by a second
+		settled   = time.Minute     // longer than the harness's leases
+	)
+	if p.IsExisting() || len(all) < 2 || !slices.Contains(modes, NoPersistence) {
+		return nil
+	}
+	ages := make([]time.Duration, len(all))
+	err := await.All(ctx, len(all), func(ctx context.Context, i int) (err error) {
+		ages[i], err = all[i].Uptime(ctx)
+		return err
+	})
+	if youngest := slices.Min(ages); err != nil || youngest > settled || slices.Max(ages)-youngest <= maxSpread {
+		return err
+	}
+	return await.All(ctx, len(all), func(ctx context.Context, i int) error {
+		if ages[i] < maxSpread {
+			return nil
+		}
+		start, err := p.prepare(ctx, modes[i])
+		if err != nil {
+			return err
+		}
+		if err := p.stock.Return(all[i], false); err != nil {
+			return err
+		}
+		all[i], err = p.stock.Add(slot{Name(i), modes[i]}, func() (*Master, error) { return start(ctx, Name(i)) })
+		return err
+	})
 }
 
 func (m *Master) awaitUptime(ctx context.Context, minUptime time.Duration) error {

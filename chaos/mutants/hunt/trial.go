@@ -81,7 +81,6 @@ func (t *trial) scheme() chaos.Scheme {
 			redlock.WithRandom(env.Random),
 			redlock.WithTTL(cmp.Or(t.search.lease, env.TTL)),
 			redlock.WithOwner("client " + env.Client),
-			redlock.WithRejoinDelay(0), // the search of redlock/simtest covers the default
 		}
 		if t.search.counting {
 			opts = append(opts, redlock.WithFenceRetention(0))

@@ -34,18 +34,16 @@ func Cases() []Case {
 	const (
 		busy    = "names=200,lease=4s,work=1s,rate=30/min"
 		leaders = "names=200,lease=9s,shape=leader"
-		many    = "names=2000,lease=9s,work=2s,rate=3/min"
 	)
+	// The clients keep running, so they notice every restart, and the formulas predict no double run.
 	return []Case{
-		{busy, odds.MastersRow(1), odds.Restart, 4},
+		{busy, odds.MastersRow(1), odds.Restart, 2},
 		{busy, odds.MastersRow(1), odds.ClockJump, 3},
 		{busy, odds.SentinelRow(), odds.Cut, 1},
-		{busy, odds.MastersRow(5), odds.Partition, 10},
-		{busy, odds.MastersRow(6), odds.Partition, 6},
-		{busy, odds.MastersRow(3), odds.RollingRestart, 3},
+		{busy, odds.MastersRow(5), odds.Partition, 3},
+		{busy, odds.MastersRow(3), odds.RollingRestart, 2},
 		// Inject only one fault, because afterward all leaders extend at the same moment.
 		{leaders, odds.MastersRow(1), odds.Restart, 1},
-		{many, odds.MastersRow(1), odds.Restart, 5},
 	}
 }
 
@@ -70,10 +68,6 @@ func (r Result) Agrees() bool {
 	return r.Real.Low <= odds.Tolerance*r.Formula.Chance && !tooHigh
 }
 
-// minEvents is the minimum number of events a formula must predict for a measurement to be
-// meaningful.
-const minEvents = 5
-
 // warmUp is the time allowed for the initially empty lock queues to reach a steady state.
 const warmUp = 5 * time.Second
 
@@ -97,17 +91,16 @@ func (c Case) Check(ctx context.Context, pool *masters.Pool) (Result, error) {
 	return r, nil
 }
 
-// restartsTooSlowly reports whether too few jobs outlast the restarts in n to judge c's formula.
+// restartsTooSlowly reports whether too few jobs outlast the restarts in n to judge c's formula. A
+// job that has finished before the masters are back cannot run twice, whatever the client does.
 func (c Case) restartsTooSlowly(n odds.Numbers) bool {
-	risk := n.Risk(c.Row, c.Fault)
-	if risk.Basis == odds.Guarantee {
+	switch {
+	case n.Shape == odds.Leader:
 		return false
+	case c.Fault == odds.RollingRestart:
+		return time.Duration(c.Row.Masters)*n.Restart > n.Work
 	}
-	// The formula also counts jobs that span only part of a rolling restart, but on three real
-	// masters such jobs rarely run twice.
-	restartsOutlastJobs := c.Fault == odds.RollingRestart && time.Duration(c.Row.Masters)*n.Restart > n.Work
-	expectedEvents := risk.Chance * float64(c.Faults*n.Names)
-	return restartsOutlastJobs || expectedEvents < minEvents
+	return (c.Fault == odds.Restart || c.Fault == odds.Partition) && n.Restart > n.Work/2
 }
 
 // measure injects the case's fault repeatedly into real servers under load, and counts the locks

@@ -46,9 +46,9 @@ func TestCasesExpectEnoughEventsOrNone(t *testing.T) {
 
 		risk := n.Risk(c.Row, c.Fault)
 
-		if risk.Basis != odds.Guarantee {
+		if risk.Chance > 0 {
 			events := risk.Chance * float64(n.Names*c.Faults)
-			assert.GreaterOrEqual(t, events, float64(2*minEvents), "%s, %s, %v", c.Jobs, c.Row.Name, c.Fault)
+			assert.GreaterOrEqual(t, events, 10.0, "%s, %s, %v", c.Jobs, c.Row.Name, c.Fault)
 		}
 	}
 }
@@ -61,7 +61,7 @@ func TestCaseDetectsRestartsThatOutlastItsJobs(t *testing.T) {
 
 	single := Case{Row: odds.MastersRow(1), Fault: odds.Restart, Faults: 3}
 	rolling := Case{Row: odds.MastersRow(3), Fault: odds.RollingRestart, Faults: 3}
-	guarantee := Case{Row: odds.MastersRow(6), Fault: odds.Partition, Faults: 3}
+	jump := Case{Row: odds.MastersRow(1), Fault: odds.ClockJump, Faults: 3}
 
 	tests := []struct {
 		name    string
@@ -73,7 +73,7 @@ func TestCaseDetectsRestartsThatOutlastItsJobs(t *testing.T) {
 		{name: "one restart is longer than a job", c: single, restart: 1200 * ms, want: true},
 		{name: "three restarts are shorter than a job", c: rolling, restart: 300 * ms, want: false},
 		{name: "three restarts are longer than a job", c: rolling, restart: 400 * ms, want: true},
-		{name: "a guarantee is always judged", c: guarantee, restart: 1200 * ms, want: false},
+		{name: "a clock jump is always judged", c: jump, restart: 1200 * ms, want: false},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -78,8 +78,10 @@ func losses(masters *rapid.Generator[string]) *rapid.Generator[[]sim.Injection] 
 		loss := atAnyStep(t, rapid.SampledFrom([]sim.Injection{
 			{Fault: "forget", Master: master, Amount: lag}, // a failover
 			{Fault: "power-loss", Master: master, Amount: lag},
-			{Fault: "amnesia", Master: master}, // restarts empty
-			{Fault: "evict", Master: master},
+			{Fault: "amnesia", Master: master}, // restarts on an empty disk
+			{Fault: "evict", Master: master},   // does not report it
+			{Fault: "restart-empty", Master: master},
+			{Fault: "out-of-memory", Master: master},
 		}).Draw(t, "kind"))
 		return []sim.Injection{loss}
 	})
