@@ -137,6 +137,7 @@ type Grant struct {
 	Until   time.Duration // lease expiry according to the client; 0 if it never expires
 	Why     string        // reason for the failure, if not granted
 	Quorum  bool          // failed because too few masters replied without an error
+	Delayed bool          // failed, and a master had no vote yet; see redlock.RejoinError
 	TooLate bool          // failed: no time was left when the grant or the extension arrived
 }
 

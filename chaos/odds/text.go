@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"text/tabwriter"
+	"time"
 )
 
 // A Grid is a human-readable table. The first line holds the column headings, and the first column
@@ -67,7 +68,7 @@ func (n Numbers) afterRestart(r Row) string {
 	case r.Sentinel && n.Restart > n.failover():
 		return n.whileDown(r)
 	}
-	return "waits " + roughly(n.Restart+n.withoutVote())
+	return "waits " + roughly((n.Restart + n.withoutVote()).Round(time.Second))
 }
 
 // Grid returns the summary table that accompanies the advice.

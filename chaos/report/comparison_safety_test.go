@@ -57,7 +57,7 @@ func TestComparisonDerivesEachCellFromItsRun(t *testing.T) {
 			page := render(t, comparisonOf(alone, fenced).Markdown)
 
 			assert.Contains(t, page, "| "+alone.Scheme+" | – | – | – | – | – | "+tt.wantAlone+" |\n")
-			assert.Contains(t, page, "| lock | a server loses its data |\n| --- | --- |\n| "+alone.Scheme+" | "+tt.wantFenced+" |\n")
+			assert.Contains(t, page, "| lock | a server restarts empty |\n| --- | --- |\n| "+alone.Scheme+" | "+tt.wantFenced+" |\n")
 			assertContainsIff(t, strings.HasSuffix(tt.wantAlone, "*"), page, "bare majority", name)
 			assert.NotContains(t, page, "Outside the tables")
 		})

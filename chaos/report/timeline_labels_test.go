@@ -60,7 +60,8 @@ func TestTimelineLabelsWhatDecidesARun(t *testing.T) {
 		{scenario: "clock-jump", want: []string{
 			"cannot reach masters D, E", "cannot reach masters A, B", "clock jumps +8s: the lock's key expires early", refusal,
 		}},
-		{scenario: "crash-no-persistence", want: []string{"killed", "restarts empty, without the lock's key", refusal}},
+		{scenario: "crash-no-persistence", want: []string{"killed", "restarts empty, without the lock's key"}},
+		{scenario: "flush", want: []string{"runs FLUSHALL: the lock's key is lost", refusal}},
 		{scenario: "failover-after-wrong-clock", want: []string{
 			"clock jumps +6m40s", "clock jumps -6m40s", "fails over to its replica: the lock's key is lost",
 			"two holders, same token", "refused: another holder has used token #2",

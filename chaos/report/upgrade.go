@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/internal/overview"
 	"github.com/quorumlock/quorumlock/chaos/internal/stored"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
 	"github.com/quorumlock/quorumlock/chaos/sim"
@@ -13,7 +14,7 @@ import (
 
 // This file converts stored results that have the names of package stored or the verdict
 // "unreached", or that record a plan, a resource or a refused operation only as free text. It also
-// recognizes results whose clients sent no holders.
+// recognizes results whose clients sent no holders, or counted the vote of a restarted master.
 
 func (k *Key) upgrade() {
 	k.Scheme = stored.Scheme(k.Scheme)
@@ -80,6 +81,30 @@ func (c *claim) dropHolders() {
 	for i, t := range c.Trials {
 		if t.at.fault == bareToken {
 			c.Trials[i].at.fault = map[string]string{Sim: lostMemoryAndClock, Live: wrongClockThenLoss}[t.world]
+		}
+	}
+}
+
+// predatesDelay reports whether c ran this project's client without its delay after a restart. Only
+// such a run expects one empty restart to break five masters.
+func (c Cell) predatesDelay() bool {
+	return c.Scheme == fiveMasters && isEmptyRestart(c.Fault) && c.Expected == chaos.Breaks
+}
+
+func isEmptyRestart(fault string) bool {
+	return fault == overview.EmptyRestart || fault == "master-amnesia"
+}
+
+// dropDelay adapts c to results whose client counted every vote. They have no evidence about the
+// delay, and their empty restart has the role of FLUSHALL.
+func (c *claim) dropDelay() {
+	c.Finding = strings.Replace(c.Finding, delayFinding, "", 1)
+	c.Trials = slices.DeleteFunc(c.Trials, func(t trial) bool {
+		return t.at.fault == "crash-all" || t.at.scheme == fiveMasters && isEmptyRestart(t.at.fault)
+	})
+	for i, t := range c.Trials {
+		if t.at.fault == "flush" {
+			c.Trials[i].at.fault = overview.EmptyRestart
 		}
 	}
 }

@@ -31,7 +31,7 @@ func TestSixthMasterSurvivesTheFaultsThatBreakFive(t *testing.T) {
 		fault Fault
 		guard chaos.Guard
 	}{
-		{fault: masterAmnesia, guard: chaos.NoGuard},
+		{fault: masterDiskLoss, guard: chaos.NoGuard},
 		{fault: bareToken, guard: chaos.GuardReadsWrites},
 	}
 	for _, lock := range []string{"redlock-slots", "redlock-shared"} {

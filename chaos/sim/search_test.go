@@ -189,7 +189,8 @@ func TestSearchFindsKleppmannsCounterexamples(t *testing.T) {
 		{name: "a pause", scheme: "redlock", fault: "client-pause"},
 		{name: "a delayed packet", scheme: "redlock", fault: "late-write"},
 		{name: "a clock jump", scheme: "redlock", fault: "master-clock-forward"},
-		{name: "a master loses its data", scheme: "redlock", fault: "master-amnesia"},
+		{name: "a master restarts empty", scheme: "redlock-published", fault: "master-amnesia"},
+		{name: "a master loses its disk", scheme: "redlock", fault: "master-disk-loss"},
 		{name: "a pause while acquiring", scheme: "redlock-naive", fault: "client-pause"},
 	}
 	for _, tt := range tests {
