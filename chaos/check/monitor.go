@@ -44,7 +44,7 @@ const maxPrevious = 16
 
 type trackedRound struct {
 	request *transport.Request
-	Round
+	*Round  // shared by the variants of one request
 }
 
 // Left returns how long the client may still rely on its last attempt.
@@ -65,9 +65,17 @@ func (m *LeaseMonitor) Sent(r *transport.Request) {
 		m.last = LeaseBound{Value: r.Value}
 		m.rounds = m.rounds[:0]
 	}
-	if m.round(r) == nil {
-		m.rounds = append(m.rounds, trackedRound{r, m.last.Ask(r.Op, m.Quorum, m.Clock, m.Validity)})
+	if m.round(r) != nil {
+		return
 	}
+	round := new(m.last.Ask(r.Op, m.Quorum, m.Clock, m.Validity))
+	// A reader sends a variant of its request to a master that may have no vote yet.
+	if n := len(m.rounds); n > 0 && r.Shared && r.Op == transport.OpAcquire {
+		if latest := m.rounds[n-1]; latest.op == r.Op && latest.until == round.until {
+			round = latest.Round
+		}
+	}
+	m.rounds = append(m.rounds, trackedRound{r, round})
 }
 
 // Replied records a reply. It must be called before the client sees the reply.
@@ -82,7 +90,7 @@ func (m *LeaseMonitor) round(r *transport.Request) *Round {
 	// Search backward, because a lock that is extended for hours accumulates many rounds.
 	for i := len(m.rounds) - 1; i >= 0; i-- {
 		if m.rounds[i].request == r {
-			return &m.rounds[i].Round
+			return m.rounds[i].Round
 		}
 	}
 	return nil

@@ -235,3 +235,16 @@ func TestRoundChangesTheBoundAccordingToItsOperation(t *testing.T) {
 		})
 	}
 }
+
+func TestMonitorCountsTheVariantsOfAReadersRequestAsOneRound(t *testing.T) {
+	m := newMonitor(2)
+	plain, variant := acquisition("reader"), acquisition("reader")
+	plain.Shared, variant.Shared, variant.MinUptime = true, true, time.Second
+
+	m.Sent(variant)
+	m.Sent(plain)
+	m.Replied(plain, done)
+	m.Replied(variant, done)
+
+	assert.Equal(t, validity, m.Left())
+}

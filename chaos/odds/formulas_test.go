@@ -357,6 +357,7 @@ func TestRiskOfRareJobsIsTheAreaOfTwoArrivals(t *testing.T) {
 		roundTrip = 0.002
 
 		differentClients = (clients - 1) / clients
+		pollsInTime      = 1.5 / 4 // a waiter polls every 4 s, and a 9 s lease is extended 1.5 s after the fault on average
 	)
 
 	tests := []struct {
@@ -384,10 +385,10 @@ func TestRiskOfRareJobsIsTheAreaOfTwoArrivals(t *testing.T) {
 		},
 		{
 			name:     "a job that lasts for many leases",
-			settings: "work=10min",
+			settings: "work=10min,lease=9s",
 			row:      oneMaster,
 			fault:    ClockJump,
-			area:     tenMinutes * tenMinutes / 2 * (10.0 / 3 / 2 / 4), // a waiter polls every 4 s, and must do so before the next extension
+			area:     tenMinutes * tenMinutes / 2 * pollsInTime, // the rival is already waiting
 			chance:   differentClients,
 		},
 		{
