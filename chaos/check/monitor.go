@@ -43,8 +43,13 @@ type LeaseMonitor struct {
 const maxPrevious = 16
 
 type trackedRound struct {
-	request *transport.Request
-	*Round  // shared by the variants of one request
+	request    *transport.Request
+	*sentRound // shared by the variants of one request
+}
+
+type sentRound struct {
+	Round
+	masters []string // to which it has been sent
 }
 
 // Left returns how long the client may still rely on its last attempt.
@@ -52,7 +57,7 @@ func (m *LeaseMonitor) Left() time.Duration { return m.last.Left(m.Clock.Now().B
 
 // Sent records that a request has just been sent to a master. An acquire with a new value starts a
 // new attempt. Only the latest attempt's acquires and extensions are tracked.
-func (m *LeaseMonitor) Sent(r *transport.Request) {
+func (m *LeaseMonitor) Sent(master string, r *transport.Request) {
 	if r.Op != transport.OpAcquire && r.Op != transport.OpExtend {
 		return
 	}
@@ -65,17 +70,27 @@ func (m *LeaseMonitor) Sent(r *transport.Request) {
 		m.last = LeaseBound{Value: r.Value}
 		m.rounds = m.rounds[:0]
 	}
-	if m.round(r) != nil {
-		return
-	}
-	round := new(m.last.Ask(r.Op, m.Quorum, m.Clock, m.Validity))
-	// A reader sends a variant of its request to a master that may have no vote yet.
-	if n := len(m.rounds); n > 0 && r.Shared && r.Op == transport.OpAcquire {
-		if latest := m.rounds[n-1]; latest.op == r.Op && latest.until == round.until {
-			round = latest.Round
+	round := m.round(r)
+	if round == nil {
+		if round = m.roundOfVariant(master, r); round == nil {
+			round = &sentRound{Round: m.last.Ask(r.Op, m.Quorum, m.Clock, m.Validity)}
 		}
+		m.rounds = append(m.rounds, trackedRound{r, round})
 	}
-	m.rounds = append(m.rounds, trackedRound{r, round})
+	round.masters = append(round.masters, master)
+}
+
+// roundOfVariant returns the latest round if r is a variant of its request, and nil otherwise. A
+// reader sends a copy with a minimum uptime to each master that may have no vote yet.
+func (m *LeaseMonitor) roundOfVariant(master string, r *transport.Request) *sentRound {
+	if len(m.rounds) == 0 {
+		return nil
+	}
+	latest := m.rounds[len(m.rounds)-1]
+	if latest.op != r.Op || max(latest.request.MinUptime, r.MinUptime) == 0 || slices.Contains(latest.masters, master) {
+		return nil
+	}
+	return latest.sentRound
 }
 
 // Replied records a reply. It must be called before the client sees the reply.
@@ -86,11 +101,11 @@ func (m *LeaseMonitor) Replied(r *transport.Request, reply transport.Reply) {
 }
 
 // round returns the round that r belongs to, or nil if r is not part of the latest attempt.
-func (m *LeaseMonitor) round(r *transport.Request) *Round {
+func (m *LeaseMonitor) round(r *transport.Request) *sentRound {
 	// Search backward, because a lock that is extended for hours accumulates many rounds.
 	for i := len(m.rounds) - 1; i >= 0; i-- {
 		if m.rounds[i].request == r {
-			return m.rounds[i].Round
+			return m.rounds[i].sentRound
 		}
 	}
 	return nil

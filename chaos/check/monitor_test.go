@@ -52,7 +52,7 @@ func newMonitor(quorum int) *LeaseMonitor {
 // arrive one after the other, so each of them uses up one replyTime of the lease.
 func observeRound(monitor *LeaseMonitor, request *transport.Request, replies ...transport.Reply) {
 	for range replies {
-		monitor.Sent(request)
+		monitor.Sent("A", request)
 	}
 	for _, reply := range replies {
 		monitor.Clock.(*clock.Virtual).Advance(replyTime)
@@ -154,10 +154,10 @@ func TestLeaseMonitorRemembersALimitedNumberOfAttempts(t *testing.T) {
 		observeRound(monitor, attempt(n), done)
 	}
 
-	monitor.Sent(attempt(last - maxPrevious))
+	monitor.Sent("A", attempt(last-maxPrevious))
 	assert.Equal(t, validity-replyTime, monitor.Left(), "a late request of a recent attempt must be ignored")
 
-	monitor.Sent(attempt(0))
+	monitor.Sent("A", attempt(0))
 	assert.LessOrEqual(t, monitor.Left(), time.Duration(0), "the oldest value must count as a new attempt")
 }
 
@@ -241,8 +241,8 @@ func TestMonitorCountsTheVariantsOfAReadersRequestAsOneRound(t *testing.T) {
 	plain, variant := acquisition("reader"), acquisition("reader")
 	plain.Shared, variant.Shared, variant.MinUptime = true, true, time.Second
 
-	m.Sent(variant)
-	m.Sent(plain)
+	m.Sent("B", variant)
+	m.Sent("A", plain)
 	m.Replied(plain, done)
 	m.Replied(variant, done)
 

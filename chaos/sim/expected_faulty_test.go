@@ -14,7 +14,7 @@ import (
 // There is no partition in this plan. Three clients race, and master A restarts empty at client 2's
 // eleventh step.
 func TestOneFaultStillBreaksFiveMasters(t *testing.T) {
-	plan := mustParsePlan(t, "redlock master-amnesia no-guard append 3x2 4092 waits 2@11:amnesia,A")
+	plan := mustParsePlan(t, "redlock master-disk-loss no-guard append 3x2 4092 waits 2@11:amnesia,A")
 	require.Equal(t, 1, plan.FaultCount())
 
 	run := Run(schemeNamed(t, plan.Scheme), plan, nil)

@@ -126,7 +126,7 @@ func (l *link) take(q transport.Queue) (*exchange, time.Duration) {
 	x.queue, x.batch = q, batch
 	if monitor := l.client.monitor; monitor != nil {
 		for i := range batch {
-			monitor.Sent(batch[i].Request)
+			monitor.Sent(l.master.name, batch[i].Request)
 		}
 	}
 	if t := l.client.world.trace; t != nil {

@@ -36,10 +36,10 @@ var resultChecks = map[string]func(r results){
 		r.assertPrints("report results.json --claims", "at least twice as fast as a lock on disk in 1 of 1")
 	},
 	"3e52bc05-counted-odds": func(r results) {
-		r.assertPrints("report results.json --tables", "The lease is 30 s", "| a master restarts empty | 2.9 |")
+		r.assertPrints("report results.json --tables", "The lease is 30 s", "| a master's clock jumps | 1.4 |")
 	},
 	"4f8d7e87-computed-odds": func(r results) {
-		r.assertPrints("report results.json --tables", "The lease is 30 s", "| a master restarts empty | 2.9 |",
+		r.assertPrints("report results.json --tables", "The lease is 30 s", "| a master's clock jumps | 1.4 |",
 			"| setnx | breaks (1 client never got the lock) |")
 		r.assertPageShows("slots.json", "late-writer", "REFUSED: stale fencing token")
 	},
@@ -79,7 +79,10 @@ var planChecks = map[string][]string{
 		"lock setnx, fault client-crash, guard cas, workload stock",
 		"lock redlock-slots, fault lost-memory-and-clock, no guard, workload stock",
 	},
-	"unreleased-bare.txt": {"lock redlock-one, fault bare-token, guard reads+writes, workload counter"},
+	// The masters show no sign of these losses, so the delay after a loss must not hide the breaks.
+	"d6d566e3-data-loss.txt":       {"LOST UPDATE", "LOST UPDATE"},
+	"unreleased-reported-loss.txt": {"restarts empty, without an append-only file", "evicts every key"},
+	"unreleased-bare.txt":          {"lock redlock-one, fault bare-token, guard reads+writes, workload counter"},
 }
 
 func TestHarnessOpensStoredResultsAndPlans(t *testing.T) {
