@@ -21,7 +21,7 @@ var firstScenarios = []string{
 	"crash-no-persistence",
 	"failover-after-wrong-clock",
 	"server-down",
-	"crash-alone",
+	"flush-alone",
 }
 
 func TestListShowsTheMainScenariosFirst(t *testing.T) {
