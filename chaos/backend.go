@@ -47,6 +47,8 @@ type BackendMaster interface {
 	SetCounter(redlock.Token) error
 	// Evict evicts the lock's key, and also its counter if the counter has an expiry.
 	Evict() (proof string, err error)
+	// Flush deletes all keys with FLUSHALL.
+	Flush() (proof string, err error)
 	// PauseReplication partitions the master from its replica.
 	PauseReplication() (proof string, err error)
 	// Failover kills the master and promotes its replica.
@@ -135,6 +137,7 @@ type Grant struct {
 	Until   time.Duration // lease expiry according to the client; 0 if it never expires
 	Why     string        // reason for the failure, if not granted
 	Quorum  bool          // failed because too few masters replied without an error
+	Delayed bool          // failed, and a master had no vote yet; see redlock.RejoinError
 	TooLate bool          // failed: no time was left when the grant or the extension arrived
 }
 
