@@ -51,8 +51,8 @@ func TestCellsFitAnyNumberOfExistingMasters(t *testing.T) {
 // number of masters. It must not excuse a break that five masters do not have.
 func assertExpectsNoNewBreak(t *testing.T, run live.Run, given int) {
 	t.Helper()
-	losesOneKey := slices.Contains([]string{"failover", "clock-jump-alone", "crash-alone"}, run.Scenario.Name)
-	if given == 1 && losesOneKey {
+	loseOneKey := []string{"failover", "clock-jump-alone", "crash-alone", "flush-alone", "crash-no-persistence"}
+	if given == 1 && slices.Contains(loseOneKey, run.Scenario.Name) {
 		return // no lock survives the loss of its only key
 	}
 

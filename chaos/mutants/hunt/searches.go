@@ -45,7 +45,8 @@ func (s *search) hasWaiters() bool { return s.kind.slots > 0 }
 
 const ttl = sim.TTL
 
-// searches returns every search, including those with waiters.
+// searches returns every search, including those with waiters. Their masters show no sign of a data
+// loss, because the search of redlock/simtest covers the delay that such a sign causes.
 func searches() []search {
 	return append([]search{
 		{name: "calm", fault: "no-fault", guard: chaos.NoGuard, work: ttl / 4, exclusive: true, tidy: noKey, idle: ttl / 4},
@@ -58,12 +59,12 @@ func searches() []search {
 		{name: "lost", fault: "lost-packets", guard: chaos.NoGuard, work: ttl / 4, exclusive: true, tidy: noKey, idle: ttl / 4},
 		{name: "hang", fault: "master-hang", guard: chaos.NoGuard, timeout: ttl / 2, exclusive: true},
 		{name: "restart", fault: "master-restart", guard: chaos.NoGuard, exclusive: true},
-		{name: "amnesia", fault: "master-amnesia", guard: chaos.GuardReadsWrites},
+		{name: "amnesia", fault: "master-disk-loss", guard: chaos.GuardReadsWrites},
 		{name: "power-loss", fault: "master-power-loss", guard: chaos.GuardReadsWrites},
 		{name: "failover", fault: "failover", guard: chaos.GuardReadsWrites},
 		{name: "master-forward", fault: "master-clock-forward", guard: chaos.GuardReadsWrites},
 		{name: "master-back", fault: "master-clock-back", guard: chaos.NoGuard, exclusive: true},
-		{name: "eviction", fault: "eviction", guard: chaos.GuardReadsWrites},
+		{name: "eviction", draw: evictMajority, guard: chaos.GuardReadsWrites},
 		{name: "few-reached", draw: loseMajority, guard: chaos.NoGuard, exclusive: true},
 		{name: "split", draw: split, guard: chaos.NoGuard, timeout: ttl / 2, exclusive: true, idle: ttl / 2},
 		{name: "split-late", draw: splitAndLate, guard: chaos.NoGuard, exclusive: true},
