@@ -3,6 +3,7 @@ package docs_test
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -75,7 +76,7 @@ func TestRefreshCatalogDoesNotTakeItsOwnFailureForASkip(t *testing.T) {
 	})
 }
 
-// refillFromREADME has the README's first example, after the lines that connect.
+// refillFromREADME has the README's example of Do.
 func refillFromREADME(ctx context.Context, locks *redlock.Client, item string, refillIfMissing func(context.Context, string) error) error {
 	return locks.Do(ctx, "lock:refill:"+item, func(ctx context.Context, _ *redlock.Lock) error {
 		return refillIfMissing(ctx, item) // the previous holder may have refilled it
@@ -102,5 +103,64 @@ func TestRefillRunsOnceForConcurrentCallers(t *testing.T) {
 		callers.Wait()
 
 		assert.Equal(t, int32(1), refills.Load(), "refills")
+	})
+}
+
+// reportFromREADME has the README's first example, after the lines that connect.
+func reportFromREADME(ctx context.Context, locks *redlock.Client, sendReport func(context.Context, time.Time) error) error {
+	return locks.Every(ctx, "lock:report", time.Hour, 0, func(ctx context.Context, due time.Time) error {
+		return sendReport(ctx, due) // on one instance, at most once for each hour
+	})
+}
+
+func TestHourlyReportRunsOnOneOfThreeInstances(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks := redlocktest.New(t)
+		time.Sleep(time.Minute)
+		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Hour)
+		defer cancel()
+		var hours []int
+		sendReport := func(_ context.Context, due time.Time) error {
+			hours = append(hours, due.Hour())
+			return nil
+		}
+
+		var instances sync.WaitGroup
+		for range 3 {
+			instance := locks.NewClient()
+			instances.Go(func() { assert.ErrorIs(t, reportFromREADME(ctx, instance, sendReport), context.DeadlineExceeded) })
+		}
+		instances.Wait()
+
+		assert.Equal(t, []int{1, 2, 3}, hours)
+	})
+}
+
+func billDaily(ctx context.Context, locks *redlock.Client, bill func(ctx context.Context, due time.Time) error) error {
+	return locks.Every(ctx, "lock:billing", 24*time.Hour, 3*time.Hour, bill, // at 03:00 UTC
+		redlock.WithAutoExtend(time.Hour)) // cancels a hung run; must exceed the longest one
+}
+
+func TestBillingRunsOnceADay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // the time is midnight UTC on January 1, 2000
+		locks := redlocktest.New(t)
+		ctx, cancel := context.WithTimeout(t.Context(), 48*time.Hour)
+		defer cancel()
+		var runs []string
+		bill := func(_ context.Context, due time.Time) error {
+			runs = append(runs, due.Format("Jan 2 15:04"))
+			return nil
+		}
+
+		var instances sync.WaitGroup
+		for range 3 {
+			instance := locks.NewClient()
+			instances.Go(func() { billDaily(ctx, instance, bill) })
+		}
+		instances.Wait()
+
+		if want := []string{"Jan 1 03:00", "Jan 2 03:00"}; !slices.Equal(runs, want) {
+			t.Errorf("the job ran at %q, want %q", runs, want)
+		}
 	})
 }

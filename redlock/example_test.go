@@ -183,7 +183,7 @@ func ExampleClient_Lead() {
 }
 
 // A transfer locks both accounts. A transfer in the opposite direction takes the locks in the same
-// order, so the two cannot deadlock.
+// order, so the two cannot deadlock. If the work is one SQL transaction, fence.Table.Do does all of this.
 func ExampleClient_AcquireAll() {
 	ctx := context.Background()
 	locks := redlocktest.New(exampleT{}) // in a service: redlock.Connect(ctx, urls)

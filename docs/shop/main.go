@@ -1,4 +1,4 @@
-// Shop is the example program from docs/guide/go-recipes.md. Two instances of a service sell five
+// Shop is an example program for docs/guide/go.md. Two instances of a service sell five
 // mugs to eight concurrent customers.
 //
 //	go run -C docs/shop .
@@ -76,7 +76,8 @@ func createDatabase(folder string) (db *sql.DB, dsn string, err error) {
 	if db, err = sql.Open("sqlite3", dsn); err != nil {
 		return nil, "", err
 	}
-	if _, err := db.Exec(schema+`; INSERT INTO item (name, stock) VALUES ('mug', $1)`, mugs); err != nil {
+	create := tokens.CreateStatement() + "; " + schema
+	if _, err := db.Exec(create+`; INSERT INTO item (name, stock) VALUES ('mug', $1)`, mugs); err != nil {
 		return nil, "", errors.Join(err, db.Close())
 	}
 	return db, dsn, nil

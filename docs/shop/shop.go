@@ -4,14 +4,12 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"time"
 
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
-const schema = `CREATE TABLE item (name TEXT PRIMARY KEY, stock BIGINT NOT NULL,
-	token BIGINT NOT NULL DEFAULT 0, token_holder VARCHAR(40))`
+const schema = `CREATE TABLE item (name TEXT PRIMARY KEY, stock BIGINT NOT NULL)`
 
 // ErrSoldOut is returned when there is not enough stock for a sale.
 var ErrSoldOut = errors.New("sold out")
@@ -22,31 +20,28 @@ type Shop struct {
 	DB    *sql.DB
 }
 
-var items = fence.SQL{Table: "item", Key: "name", Mark: "token", Columns: []string{"stock"}}
+var tokens = fence.SQLiteTable("lock_tokens")
 
 // Sell removes n units of item from stock.
 func (s Shop) Sell(ctx context.Context, item string, n int) error {
-	return s.Locks.Do(ctx, "lock:item:"+item, func(ctx context.Context, l *redlock.Lock) error {
+	return tokens.Do(ctx, s.Locks, s.DB, []string{"lock:item:" + item}, func(ctx context.Context, tx *sql.Tx) error {
 		var stock int
-		if err := items.Get(ctx, s.DB, item, l.Token(), &stock); err != nil {
+		if err := tx.QueryRowContext(ctx, `SELECT stock FROM item WHERE name = $1`, item).Scan(&stock); err != nil {
 			return err
 		}
 		if stock < n {
 			return ErrSoldOut
 		}
-		return items.Set(ctx, s.DB, item, l.Token(), stock-n)
-	}, redlock.WithMaxWait(5*time.Second)) // bounds the wait for the lock; keep it well below ctx's deadline
+		_, err := tx.ExecContext(ctx, `UPDATE item SET stock = $1 WHERE name = $2`, stock-n, item)
+		return err
+	})
 }
 
 // Checkout attempts a sale up to three times, retrying only if the previous attempt cannot have
 // sold anything.
 func (s Shop) Checkout(ctx context.Context, item string, n int) (err error) {
 	for range 3 {
-		err = s.Sell(ctx, item, n)
-		if errors.Is(err, redlock.ErrFinishedLate) {
-			return nil // the guard accepted the write
-		}
-		if !errors.Is(err, redlock.ErrNotRun) && !errors.Is(err, fence.ErrStale) {
+		if err = s.Sell(ctx, item, n); !errors.Is(err, redlock.ErrNotRun) {
 			break
 		}
 	}

@@ -18,19 +18,18 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/postgres"
 	"github.com/quorumlock/quorumlock/internal/testenv"
-	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
 func TestMain(m *testing.M) { os.Exit(masterstest.Main(m)) }
 
 func TestReadmeProgramRefillsACacheAndReportsARefusedWrite(t *testing.T) {
-	// Build the README's code as a program that refills a cache, and then sells one item.
-	program := filepath.Join(t.TempDir(), "sell")
+	// Build the README's code as a program that refills a cache, and then takes 1 from an account.
+	program := filepath.Join(t.TempDir(), "transfer")
 	require.NoError(t, os.WriteFile(program+".go", []byte(readmeProgram(t)), 0o644))
 	t.Setenv("PROGRAM", program)
 	mustRun(t, checkout, `go build -ldflags '-s -w' -o "$PROGRAM" "$PROGRAM.go"`)
 
-	// Give it a database with a stock of 10, and five masters.
+	// Give it a database with a balance of 10, and five masters.
 	if _, err := postgres.Programs(); err != nil {
 		testenv.Missing(t, err.Error())
 	}
@@ -45,29 +44,27 @@ func TestReadmeProgramRefillsACacheAndReportsARefusedWrite(t *testing.T) {
 	all := masterstest.Take(t, masterstest.ProcessOrEmbedded(t), 5, masters.AOFAlways)
 	t.Setenv("REDLOCK_MASTERS", strings.Join(masterstest.URLs(all, ""), ","))
 
-	_, err = db.Exec(fence.PostgresTable("lock_tokens").CreateStatement())
-	require.NoError(t, err)
-	_, err = db.Exec(`CREATE TABLE item (stock int); INSERT INTO item VALUES (10)`)
+	_, err = db.Exec(`CREATE TABLE account (id text, balance int); INSERT INTO account VALUES ('ada', 10), ('bob', 0)`)
 	require.NoError(t, err)
 
-	readStock := func() (stock int) {
-		require.NoError(t, db.QueryRow(`SELECT stock FROM item`).Scan(&stock))
-		return stock
+	readBalance := func() (balance int) {
+		require.NoError(t, db.QueryRow(`SELECT balance FROM account WHERE id = 'ada'`).Scan(&balance))
+		return balance
 	}
 
-	// The first sale succeeds, and stores its token.
+	// The first transfer creates the token table, succeeds, and stores its tokens.
 	out, err := exec.CommandContext(t.Context(), program).CombinedOutput()
-	assert.NoError(t, err, "the first sale:\n%s", out)
+	assert.NoError(t, err, "the first transfer:\n%s", out)
 	assert.Contains(t, string(out), "refilled mug")
-	assert.Equal(t, 9, readStock(), "stock after the first sale:\n%s", out)
+	assert.Equal(t, 9, readBalance(), "balance after the first transfer:\n%s", out)
 
 	// A later holder commits, with a token above any that the program can get.
 	_, err = db.Exec(`UPDATE lock_tokens SET token = $1`, int64(1<<53))
 	require.NoError(t, err)
 
 	out, err = exec.CommandContext(t.Context(), program).CombinedOutput()
-	assert.Error(t, err, "the stale sale:\n%s", out)
-	assert.Equal(t, 9, readStock(), "stock after the stale sale:\n%s", out)
+	assert.Error(t, err, "the stale transfer:\n%s", out)
+	assert.Equal(t, 9, readBalance(), "balance after the stale transfer:\n%s", out)
 }
 
 // aroundReadme provides the names that the code of the README uses.
@@ -105,17 +102,24 @@ func must(err error) {
 	}
 }
 
-const item = "mug"
+const item, from, to, amount = "mug", "ada", "bob", 1
+
+func sendReport(context.Context, time.Time) error { return nil }
 
 func refillIfMissing(_ context.Context, item string) error {
 	log.Print("refilled ", item)
 	return nil
 }
 
-func work(ctx context.Context, tx *sql.Tx) error {
-	_, err := tx.ExecContext(ctx, "UPDATE item SET stock = stock - 1")
+func transfer(ctx context.Context, tx *sql.Tx, from, to string, amount int) error {
+	const update = "UPDATE account SET balance = balance + $3 * CASE id WHEN $1 THEN -1 ELSE 1 END WHERE id IN ($1, $2)"
+	_, err := tx.ExecContext(ctx, update, from, to, amount)
 	return err
 }
+
+// hourly is only compiled, because its first run is up to an hour away.
+func hourly(ctx context.Context, urls []string) error {
+%s}
 
 func lockAlone(ctx context.Context, urls []string) error {
 %s}
@@ -124,12 +128,14 @@ func guarded(ctx context.Context, locks *redlock.Client, db *sql.DB) error {
 %s}
 `
 
-// readmeProgram returns a program that runs both blocks of Go in the README.
+// readmeProgram returns a program with the README's blocks of Go. The last one needs pgx, which
+// this module lacks, so it is left to internal/suites/sql.
 func readmeProgram(t *testing.T) string {
 	t.Helper()
 	blocks := testenv.ReadPage(t, checkout+"/README.md").Blocks("go")
-	require.Len(t, blocks, 2, "blocks of Go in the README")
-	return fmt.Sprintf(aroundReadme, blocks[0], blocks[1])
+	require.Len(t, blocks, 4, "blocks of Go in the README")
+	connect, _, _ := strings.Cut(blocks[0], "\n\n")
+	return fmt.Sprintf(aroundReadme, blocks[0], connect+"\n"+blocks[1], blocks[2])
 }
 
 // mustRun runs shell commands in a folder, and returns their output. They must succeed.

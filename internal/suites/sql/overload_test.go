@@ -79,9 +79,9 @@ func useSQLiteTokens(t *testing.T) {
 	t.Cleanup(func() { tokens = onPostgres })
 }
 
-// The guide's withItem waits for at most half of a request's remaining time, so a request that gets the
+// Table.Do waits for at most half of a request's remaining time, so a request that gets the
 // lock can still finish. The unbounded handler is the control, which shows that the load is high enough.
-func TestWithItemKeepsAnOverloadedLockProductive(t *testing.T) {
+func TestTableDoKeepsAnOverloadedLockProductive(t *testing.T) {
 	useSQLiteTokens(t)
 	// Without a bound on the wait, a request gets the lock when it has no time left for its work.
 	waitsUntilTheDeadline := func(
@@ -102,7 +102,7 @@ func TestWithItemKeepsAnOverloadedLockProductive(t *testing.T) {
 			bounded := test.usefulShare(t, withItem)
 			unbounded := test.usefulShare(t, waitsUntilTheDeadline)
 
-			assert.GreaterOrEqual(t, bounded, 0.8, "share of useful work with withItem")
+			assert.GreaterOrEqual(t, bounded, 0.8, "share of useful work with Table.Do")
 			assert.LessOrEqual(t, unbounded, 0.2, "share of useful work without a bound on the wait")
 		})
 	}

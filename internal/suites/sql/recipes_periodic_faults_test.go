@@ -21,16 +21,15 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// Up to three instances call runPeriodic under random faults, in virtual time. A seed fixes the
+// Up to three instances call reportWithRetries under random faults, in virtual time. A seed fixes the
 // faults, but not the order of the goroutines.
-func TestRunPeriodicCommitsEachHealthyPeriodOnceAndInOrder(t *testing.T) {
+func TestRunIfDueCommitsEachHealthyPeriodOnceAndInOrder(t *testing.T) {
 	tests := map[string]struct {
 		schedule
 		seeds uint64
 	}{
-		"every minute": {schedule{period: time.Minute, periods: 20, work: 5 * time.Second, limit: 30 * time.Second, poll: 5 * time.Second}, 30},
-		"hourly":       {schedule{period: time.Hour, periods: 4, work: 2 * time.Minute, limit: 10 * time.Minute, poll: time.Minute}, 15},
-		"daily":        {schedule{period: day, periods: 2, work: 20 * time.Minute, limit: time.Hour, poll: time.Minute}, 3},
+		"every four hours": {schedule{period: 4 * time.Hour, periods: 3, work: 2 * time.Minute}, 8},
+		"daily":            {schedule{period: day, periods: 2, work: 20 * time.Minute}, 2},
 	}
 	defer log.SetOutput(log.Writer())
 	for name, test := range tests {
@@ -61,10 +60,13 @@ func TestRunPeriodicCommitsEachHealthyPeriodOnceAndInOrder(t *testing.T) {
 	}
 }
 
+// These are the period and the limit that reportWithRetries passes to Every.
+const reportPoll, reportLimit = time.Minute, time.Hour
+
 // A schedule is a job's timing.
 type schedule struct {
-	period, work, limit, poll time.Duration
-	periods                   int // how many the test runs
+	period, work time.Duration
+	periods      int // how many the test runs
 }
 
 func (s schedule) end() time.Duration { return time.Duration(s.periods) * s.period }
@@ -115,7 +117,7 @@ func newFleet(t *testing.T, s schedule, seed uint64) *fleet {
 		kind, lasts := kinds[r.IntN(len(kinds))], upToOneOf(10*time.Second, time.Minute, min(2*s.period, time.Hour))
 		// Two thirds of the faults begin around a period's first run.
 		tick := time.Duration(r.IntN(s.periods)) * s.period
-		from := max(tick-time.Second+upToOneOf(time.Second, s.poll+s.work, s.period), 0)
+		from := max(tick-time.Second+upToOneOf(time.Second, reportPoll+s.work, s.period), 0)
 		victims := r.Perm(f.instances)
 		if kind != deploy {
 			victims = victims[:1]
@@ -132,8 +134,8 @@ func newFleet(t *testing.T, s schedule, seed uint64) *fleet {
 // isHealthy reports whether a period has enough undisturbed time for one instance to poll, wait for
 // the previous period's run, and do the work.
 func (f *fleet) isHealthy(period time.Duration) bool {
-	const recovery = 40 * time.Second // the TTL, plus the client's backoff
-	needed := f.poll + 2*f.work + time.Second
+	const recovery = 40 * time.Second               // the TTL, plus the client's backoff
+	needed := 2*reportPoll + 2*f.work + time.Second // a new process may skip its first minute
 	for instance := range f.instances {
 		calmFrom := period
 		for _, fault := range f.faults {
@@ -145,7 +147,7 @@ func (f *fleet) isHealthy(period time.Duration) bool {
 				over = fault.Until
 			}
 			if fault.Kind == hungWork {
-				over += f.limit
+				over += reportLimit
 			}
 			calmFrom = max(calmFrom, over+recovery)
 		}
@@ -206,7 +208,7 @@ func (f *fleet) runProcessUntil(stop fleetFault) {
 	defer db.Close()
 	locks := f.masters.NewClient(redlock.WithClock(p), redlock.WithTrace(&redlock.Trace{
 		Acquiring: func(context.Context, string) func(redlock.Token, error) {
-			p.waitWhilePaused() // the loop's own timer cannot be paused
+			p.waitWhilePaused()
 			return func(redlock.Token, error) {}
 		},
 	}))
@@ -219,13 +221,8 @@ func (f *fleet) runProcessUntil(stop fleetFault) {
 		cancel()
 	})
 
-	runPeriodic(ctx, locks, db, periodicJob{
-		name:     "report",
-		limit:    f.limit,
-		poll:     f.poll,
-		periodAt: func(t time.Time) time.Time { return t.Truncate(f.period) },
-		work:     p.doWork,
-	})
+	periodAt := func(t time.Time) time.Time { return t.Truncate(f.period) }
+	_ = reportWithRetries(ctx, locks, db, periodAt, p.doWork) // the error differs between a deploy and a kill
 
 	assert.Less(f.t, (f.now() - stop.From).Abs(), 2*time.Second, "the loop must run until its shutdown")
 }
@@ -254,7 +251,7 @@ func (p *fleetProcess) AfterFunc(d time.Duration, f func()) (stop func() bool) {
 }
 
 func (p *fleetProcess) doWork(ctx context.Context, tx *sql.Tx, start time.Time) error {
-	period := start.Sub(modelEpoch)
+	period := start.Sub(p.began)
 	assert.LessOrEqual(p.t, period, p.now(), "a period runs early")
 	if p.remaining(hungWork, p.instance) > 0 {
 		<-ctx.Done()

@@ -5,23 +5,20 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+	_ "time/tzdata"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/internal/testenv"
-	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// These tests run the manual's runPeriodic on real databases. A real database's clock ignores virtual
-// time, so their jobs take the period from the test's clock.
+// These tests run the manual's runIfDue under Every, on real databases and in virtual time.
 
 const day = 24 * time.Hour
 
@@ -42,11 +39,8 @@ func TestDocumentedPeriodBeginsAtThree(t *testing.T) {
 	assert.NotEqual(t, dailyAtThree(three), dailyAtThree(three.Add(-time.Second)))
 }
 
-func TestRunPeriodicCommitsEachJobOnceOnEveryDatabase(t *testing.T) {
-	const (
-		readClock = `SELECT extract(epoch FROM clock_timestamp())`
-		insertID  = `INSERT INTO job_run (id) VALUES ($1) ON CONFLICT DO NOTHING`
-	)
+func TestRunIfDueRetriesAJobUntilItCommitsOnEveryDatabase(t *testing.T) {
+	const insertID = `INSERT INTO job_run (id) VALUES ($1) ON CONFLICT DO NOTHING`
 	page := periodicRecipe(t)
 	sqliteTestbed := func(t *testing.T) testbed {
 		return testbed{driver: "sqlite3", dsn: sqliteDSN(t), tokens: fence.SQLiteTable("lock_tokens")}
@@ -56,42 +50,38 @@ func TestRunPeriodicCommitsEachJobOnceOnEveryDatabase(t *testing.T) {
 		edits []string // pairs of the recipe's SQL and its replacement
 	}{
 		"PostgreSQL": {start: postgresTestbed},
-		"SQLite":     {start: sqliteTestbed, edits: []string{readClock, page.Code("SELECT unixepoch")}},
+		"SQLite":     {start: sqliteTestbed},
 		"MariaDB": {start: mariaTestbed, edits: []string{
-			"VARCHAR(255)", page.Code("VARBINARY"), readClock, page.Code("SELECT UNIX"), insertID, page.Code("INSERT IGNORE"),
+			"VARCHAR(255)", page.Code("VARBINARY"), insertID, page.Code("INSERT IGNORE"),
 		}},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			server, realNow := test.start(t), time.Now()
-			defer func(original fence.Table) { tokens = original }(tokens)
-			tokens = server.tokens
+			server := test.start(t)
+			useInTheGuide(t, server.tokens)
 			synctest.Test(t, func(t *testing.T) {
 				base := openDB(t, server.driver, server.dsn).Driver()
 				db := sql.OpenDB(editingConnector{base, server.dsn, strings.NewReplacer(test.edits...)})
 				defer db.Close()
 				mustExec(t, db, tokens.CreateStatement(), page.Code("CREATE TABLE job_run"))
 
-				for _, jobName := range []string{"report", "REPORT"} {
-					attempts := 0
-					job := periodicJob{name: jobName, limit: time.Minute}
-					job.periodAt = func(now time.Time) time.Time {
-						assert.WithinDuration(t, realNow, now, 20*time.Minute, "the database's clock")
-						return dailyAtThree(time.Now())
+				attempts := 0
+				writeReport := func(context.Context, *sql.Tx, time.Time) error {
+					switch attempts++; attempts {
+					case 1:
+						return assert.AnError
+					case 2:
+						panic("a bad row")
 					}
-					job.work = func(context.Context, *sql.Tx, time.Time) error {
-						if attempts++; attempts == 1 {
-							return assert.AnError
-						}
-						return nil
-					}
-					ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute+time.Second)
-					defer cancel()
-
-					runPeriodic(ctx, redlocktest.New(t).Client, db, job)
-
-					assert.Equal(t, 2, attempts, "%s must fail once, commit, and then be skipped", jobName)
+					return nil
 				}
+				ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute+30*time.Second)
+				defer cancel()
+
+				err := reportWithRetries(ctx, redlocktest.New(t).Client, db, dailyAtThree, writeReport)
+
+				require.ErrorIs(t, err, context.DeadlineExceeded)
+				assert.Equal(t, 3, attempts, "the job must fail, panic, commit, and then be skipped")
 			})
 		})
 	}
@@ -120,60 +110,67 @@ func (c editingConn) Prepare(query string) (driver.Stmt, error) {
 	return c.Conn.Prepare(c.edits.Replace(query))
 }
 
-// An old instance runs a job at 03:00, and a new one starts the loop at noon on the first of three days.
-func TestSwitchToRunPeriodicRepeatsARunUnlessItFollowsTheManual(t *testing.T) {
-	const days, noon = 3, 12 * time.Hour
+// Another scheduler has run the job at 03:00, and runIfDue takes over at noon on the same day.
+func TestSwitchToRunIfDueRepeatsARunUnlessItFollowsTheManual(t *testing.T) {
 	server := postgresTestbed(t)
 	otherIDs := func(t time.Time) time.Time { return dailyAtThree(t).Add(3 * time.Hour) }
 	tests := map[string]struct {
-		oldStopsAt time.Duration // after the first midnight
-		insertsID  bool
-		periodAt   func(time.Time) time.Time
-		wantRuns   int64
+		insertsID   bool
+		periodAt    func(time.Time) time.Time
+		wantRepeats int
 	}{
-		"stop, insert and start":    {oldStopsAt: noon, insertsID: true, periodAt: dailyAtThree, wantRuns: days},
-		"periodAt gives other IDs":  {oldStopsAt: noon, insertsID: true, periodAt: otherIDs, wantRuns: days + 1},
-		"no ID is inserted":         {oldStopsAt: noon, periodAt: dailyAtThree, wantRuns: days + 1},
-		"the old schedule overlaps": {oldStopsAt: day + noon, insertsID: true, periodAt: dailyAtThree, wantRuns: days + 1},
+		"stop, insert and start":   {insertsID: true, periodAt: dailyAtThree},
+		"periodAt gives other IDs": {insertsID: true, periodAt: otherIDs, wantRepeats: 1},
+		"no ID is inserted":        {periodAt: dailyAtThree, wantRepeats: 1},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { // begins at midnight on January 1, 2000
-				locks, db := redlocktest.New(t), server.withNewTables(t).open()
+				db := server.withNewTables(t).open()
 				mustExec(t, db, `DROP TABLE IF EXISTS job_run`, periodicRecipe(t).Code("CREATE TABLE job_run"))
-				var runs atomic.Int64
-				work := func() error {
-					runs.Add(1)
-					return nil
-				}
-				runOld := func(ctx context.Context) error {
-					return runScheduled(ctx, locks.Client, "report", func(context.Context, *redlock.Lock) error { return work() })
-				}
-				ctx, cancel := context.WithTimeout(t.Context(), days*day)
-				defer cancel()
-
-				var old sync.WaitGroup
-				for tick := 3 * time.Hour; tick < test.oldStopsAt; tick += day {
-					old.Go(func() {
-						time.Sleep(tick)
-						assert.NoError(t, runOld(ctx))
-					})
-				}
-				time.Sleep(noon)
+				time.Sleep(12 * time.Hour)
 				if test.insertsID {
 					mustExec(t, db, `INSERT INTO job_run (id) VALUES ('report@2000-01-01T00:00:00Z')`)
 				}
-				runPeriodic(ctx, locks.NewClient(), db, periodicJob{
-					name:     "report",
-					limit:    time.Minute,
-					poll:     5 * time.Hour, // one poll coincides with the second tick
-					periodAt: func(time.Time) time.Time { return test.periodAt(time.Now()) },
-					work:     func(context.Context, *sql.Tx, time.Time) error { return work() },
-				})
-				old.Wait()
+				repeats := 0
+				writeReport := func(context.Context, *sql.Tx, time.Time) error {
+					repeats++
+					return nil
+				}
+				ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute+30*time.Second)
+				defer cancel()
 
-				assert.Equal(t, test.wantRuns, runs.Load())
+				err := reportWithRetries(ctx, redlocktest.New(t).Client, db, test.periodAt, writeReport)
+
+				require.ErrorIs(t, err, context.DeadlineExceeded)
+				assert.Equal(t, test.wantRepeats, repeats)
 			})
 		})
+	}
+}
+
+// Helsinki changes its clocks at 03:00, Santiago at midnight, and Lord Howe by half an hour.
+func TestLocalPeriodAdvancesOnceADayAtAboutThree(t *testing.T) {
+	defer func(original *time.Location) { zone = original }(zone)
+	for _, name := range []string{
+		"UTC", "America/New_York", "Europe/Berlin", "Europe/Helsinki", "America/Santiago",
+		"Australia/Lord_Howe", "Asia/Kathmandu", "Pacific/Kiritimati",
+	} {
+		var err error
+		zone, err = time.LoadLocation(name)
+		require.NoError(t, err)
+		start := time.Date(2027, time.January, 1, 0, 0, 0, 0, zone)
+		last, periods := localPeriod(start), 0
+
+		for now := start; now.Year() == 2027; now = now.Add(15 * time.Minute) {
+			if period := localPeriod(now.UTC()); !period.Equal(last) {
+				require.Equal(t, last.Add(day), period, "%s at %v", name, now)
+				require.InDelta(t, 3*60, now.Hour()*60+now.Minute(), 60, "%s at %v", name, now)
+				last = period
+				periods++
+			}
+		}
+
+		assert.Equal(t, 365, periods, name)
 	}
 }

@@ -23,7 +23,7 @@ import (
 // expose their bugs. Each returns an error if its bug occurs.
 //
 // To fix the timing without goroutines, a variant calls the rival from inside the first holder's callback,
-// which pauses that holder until the rival returns. The guide's helper withItem acquires
+// which pauses that holder until the rival returns. withItem acquires
 // "lock:item:" + item and runs a guarded transaction; addInWithItem uses it to add 1 to the stock of "mug".
 
 // These are the arguments for the methods that implement both the wrong and the right code for a rule.
@@ -79,7 +79,8 @@ func (b testbed) moveWhileLocking(checkAgain bool) error {
 	var oldShelf string
 	require.NoError(b, s.db.QueryRowContext(ctx, readShelf).Scan(&oldShelf))
 
-	err := withItems(ctx, s.locks, s.db, []string{oldShelf, newShelf}, func(ctx context.Context, tx *sql.Tx) error {
+	bothShelves := []string{"lock:item:" + oldShelf, "lock:item:" + newShelf}
+	err := s.tokens.Do(ctx, s.locks, s.db, bothShelves, func(ctx context.Context, tx *sql.Tx) error {
 		_, err := tx.ExecContext(ctx, `UPDATE stock SET n = `+newShelf+` WHERE id = 2`)
 		return err
 	})

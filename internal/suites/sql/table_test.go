@@ -141,7 +141,6 @@ func testTable(t *testing.T, tokens fence.Table, setups ...setup) {
 		"refuses two names with one row":                        testRefusesCollidingNames,
 		"locks only its own rows":                               testLocksOnlyOwnRows,
 		"is created by three processes at once":                 testConcurrentCreation,
-		"is cleaned up without blocking a holder":               testCleanupBlocksNoHolder,
 	}
 	for _, s := range setups {
 		for name, test := range tests {

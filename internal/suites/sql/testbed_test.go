@@ -99,6 +99,16 @@ func (b testbed) newService(locks *redlock.Client, db *sql.DB) service {
 	return service{locks: locks, db: db, mysql: b.driver == "mysql", amount: 1, tokens: b.tokens}
 }
 
+// withItem runs work in a guarded transaction, under the lock of one item.
+func withItem(
+	ctx context.Context, locks *redlock.Client, db *sql.DB, item string, work func(context.Context, *sql.Tx) error,
+) error {
+	return tokens.Do(ctx, locks, db, []string{"lock:item:" + item}, work)
+}
+
+// noStatements is the work of an empty transaction.
+func noStatements(context.Context, *sql.Tx) error { return nil }
+
 // A serviceCall is one way to add to the stock. The service comes before the context so that a method
 // expression, such as service.addInWithItem, has this type.
 type serviceCall func(service, context.Context) error

@@ -8,7 +8,6 @@ import (
 	"log"
 	"os"
 	"strings"
-	"time"
 
 	_ "github.com/jackc/pgx/v5/stdlib"
 
@@ -43,28 +42,22 @@ func run(ctx context.Context) error {
 	}
 	defer locks.Close()
 
-	var sold int
-	err = withItem(ctx, locks, db, "mug", func(ctx context.Context, tx *sql.Tx) error {
-		if err := tx.QueryRowContext(ctx, `SELECT count(*) FROM mug_sale`).Scan(&sold); err != nil {
-			return err
-		}
-		_, err := tx.ExecContext(ctx, `INSERT INTO mug_sale VALUES ($1)`, sold+1)
-		return err
-	})
+	number, err := sellMug(ctx, locks, db)
 	if err == nil {
-		fmt.Println("sold mug number", sold+1)
+		fmt.Println("sold mug number", number)
 	}
 	return err
 }
 
 var tokens = fence.PostgresTable("lock_tokens") // or MySQLTable, or SQLiteTable
 
-func withItem(ctx context.Context, locks *redlock.Client, db *sql.DB, item string, work func(context.Context, *sql.Tx) error) error {
-	wait := 5 * time.Second
-	if deadline, ok := ctx.Deadline(); ok {
-		wait = max(time.Until(deadline)/2, 0) // the other half is for the work
-	}
-	return locks.Do(ctx, "lock:item:"+item, func(ctx context.Context, _ *redlock.Lock) error {
-		return tokens.Transact(ctx, db, work) // work does not run if a later holder has committed
-	}, redlock.WithMaxWait(wait))
+func sellMug(ctx context.Context, locks *redlock.Client, db *sql.DB) (number int, err error) {
+	err = tokens.Do(ctx, locks, db, []string{"lock:item:mug"}, func(ctx context.Context, tx *sql.Tx) error {
+		if err := tx.QueryRowContext(ctx, `SELECT count(*) + 1 FROM mug_sale`).Scan(&number); err != nil {
+			return err
+		}
+		_, err := tx.ExecContext(ctx, `INSERT INTO mug_sale VALUES ($1)`, number)
+		return err
+	})
+	return number, err
 }
