@@ -15,6 +15,10 @@ type system struct {
 	// read returns the current time.
 	read func() Reading
 
+	// steady is set if both clocks of a reading are the one that drives the timers, as in a
+	// testing/synctest bubble. No wait can then be overdue, so nothing polls.
+	steady bool
+
 	// signals holds freed signals for reuse. The pool is per clock because a signal's channel is
 	// tied to a single testing/synctest bubble.
 	signals sync.Pool
@@ -72,8 +76,8 @@ func (s *system) AfterFunc(d time.Duration, f func()) (stop func() bool) {
 	case d <= 0:
 		go f()
 		return func() bool { return false }
-	case d <= checkInterval:
-		// The timer fires within one check interval anyway.
+	case d <= checkInterval || s.steady:
+		// A check could not run f any sooner than the timer does.
 		return time.AfterFunc(d, f).Stop
 	}
 	t := &systemTimer{start: s.read(), d: d, f: f}
