@@ -7,7 +7,7 @@
 // six kinds of guards:
 //
 //   - [Table] protects a whole transaction in PostgreSQL, MySQL, MariaDB or SQLite with a single
-//     call to [Table.Transact]. Start here if your data is in one of these databases.
+//     call to [Table.Do] or [DoPgx]. Start here if your data is in such a database.
 //   - [SQL] is the alternative for a single row in PostgreSQL or SQLite, and [MySQL] for one in
 //     MySQL or MariaDB. They keep the token in a column of that row and need no transaction.
 //   - [Value] protects an in-memory value. [Guard] and [Guards] protect anything else in the
