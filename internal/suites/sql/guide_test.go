@@ -161,7 +161,7 @@ func (p recipeProcess) bookIfFree(ctx context.Context, tx *sql.Tx) error {
 }
 
 func cancelWithGuard(ctx context.Context, p recipeProcess) error {
-	return withItem(ctx, p.Client, p.db, "mug", p.cancelUnlessLast)
+	return transactInDo(ctx, p.Client, p.db, "mug", p.cancelUnlessLast)
 }
 
 // cancelWithoutGuard is wrong, because each guest can see the other's booking, and then both are deleted.
