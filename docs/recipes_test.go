@@ -107,7 +107,9 @@ func TestRefillRunsOnceForConcurrentCallers(t *testing.T) {
 }
 
 // reportFromREADME has the README's first example, after the lines that connect.
-func reportFromREADME(ctx context.Context, locks *redlock.Client, sendReport func(context.Context, time.Time) error) error {
+func reportFromREADME(
+	ctx context.Context, locks *redlock.Client, sendReport func(context.Context, time.Time) error,
+) error {
 	return locks.Every(ctx, "lock:report", time.Hour, 0, func(ctx context.Context, due time.Time) error {
 		return sendReport(ctx, due) // on one instance, at most once for each hour
 	})

@@ -27,7 +27,8 @@ func TestFirstGuideProgramNumbersItsSalesAndPassesTheManualsTest(t *testing.T) {
 		require.Equal(t, want, string(out))
 	}
 
-	cmd := exec.CommandContext(t.Context(), "go", "test", "-v", "-vet=off", "-overlay", overlayWithManualsTest(t), "./sale")
+	overlay := overlayWithManualsTest(t)
+	cmd := exec.CommandContext(t.Context(), "go", "test", "-v", "-vet=off", "-overlay", overlay, "./sale")
 	cmd.Env = env
 	out, err := cmd.CombinedOutput()
 	require.NoError(t, err, "%s", out)
