@@ -318,3 +318,16 @@ func TestWaitsShareOneCheck(t *testing.T) {
 		assert.Equal(t, int64(1), m.reads.Load(), "clock readings")
 	})
 }
+
+func TestRuntimeChecksOnlyOutsideABubble(t *testing.T) {
+	checks := func() bool {
+		c := Runtime().(*system)
+		defer c.AfterFunc(time.Hour, func() {})()
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		return c.checking
+	}
+
+	assert.True(t, checks())
+	synctest.Test(t, func(t *testing.T) { assert.False(t, checks()) })
+}

@@ -334,3 +334,22 @@ func ExampleClient_Status_watchTheLeader() {
 	// web-1 leads
 	// web-2 leads
 }
+
+// Every instance of a service makes the same call, and one of them runs the job in each period. For a
+// daily job at 03:00 UTC, pass 24*time.Hour and 3*time.Hour.
+func ExampleClient_Every() {
+	ctx, shutDown := context.WithCancel(context.Background())
+	defer shutDown()
+	locks := redlocktest.New(exampleT{}) // in a service: redlock.Connect(ctx, urls)
+	defer locks.Close()
+
+	err := locks.Every(ctx, "lock:report", time.Second, 0, func(_ context.Context, due time.Time) error {
+		fmt.Println("report for a whole second:", due.Nanosecond() == 0)
+		shutDown()
+		return nil // an error would be logged, and the next period would run as usual
+	})
+	fmt.Println(err)
+	// Output:
+	// report for a whole second: true
+	// redlock: every "lock:report": context canceled
+}

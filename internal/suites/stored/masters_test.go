@@ -15,10 +15,12 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
+	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/failedjob"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
+	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
 var keyChecks = map[string]func(k keys){
@@ -94,12 +96,24 @@ var keyChecks = map[string]func(k keys){
 	"5748f164-turn.txt": func(k keys) {
 		k.assertHeld("report:turn", holder{owner: "billing", token: storedToken})
 	},
-	"e4aef7ed-guarded-hash.txt": checkGuardedHash,
+	"unreleased-period-mark.txt": checkPeriodMark,
+	"e4aef7ed-guarded-hash.txt":  checkGuardedHash,
 	"unreleased-guarded-hash-with-holder.txt": func(k keys) {
 		resource := fence.NewRedis(k.all[0].Client(), "resource")
 		require.ErrorIs(k, resource.Set(as(k.ctx, otherHolder), storedToken, "stale"), fence.ErrStale)
 		checkGuardedHash(k)
 	},
+}
+
+// Every takes its period from the masters' clocks, so only masters in memory can show that it uses the
+// fixture's name.
+func checkPeriodMark(k keys) {
+	const mark = "report@2223-07-06T14:00:00Z"
+	k.assertHeld(mark, holder{owner: "billing", token: storedToken, finished: true})
+
+	locks := redlocktest.New(k, redlock.WithClock(clock.NewVirtual(time.UnixMicro(storedToken))))
+	go locks.Every(k.ctx, "report", time.Hour, 0, func(context.Context, time.Time) error { return nil })
+	require.Eventually(k, func() bool { return locks.Held(mark) }, time.Minute, time.Millisecond)
 }
 
 func checkGuardedHash(k keys) {
