@@ -21,8 +21,9 @@ import (
 
 // unusableInPlans lists the functions that no plan can use, each with the reason.
 var unusableInPlans = map[string]string{
-	"Connect":  "it dials real addresses, and then calls New and Start",
-	"ParseURL": "only Connect needs it",
+	"Connect":      "it dials real addresses, and then calls New and Start",
+	"ParseURL":     "only Connect needs it",
+	"Client.Every": "its marks outlast a plan, so ../every_property_test.go runs it under faults instead",
 }
 
 // checkCoverage asserts that the plans of a search have exercised every checker, hit every step
