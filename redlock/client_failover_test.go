@@ -73,7 +73,7 @@ func TestClientFollowsTheFailoverOfAShard(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := startServers(t, 2)
 			shard := &slotMap{servers: c}
-			acquirer := newClient(t, list(shard.client(t)))
+			acquirer := newClient(t, list(shard.client(t)), redlock.WithRejoinDelay(0)) // the second server is new
 			acquireExtendRelease(t, acquirer, "before")
 			held := mustAcquire(t, newClient(t, list(shard.client(t))), "held")
 
@@ -107,7 +107,7 @@ func TestSubscribeFollowsTheFailoverOfAKilledShard(t *testing.T) {
 
 func TestTryAcquireLimitsSlotMapReloadsWhileAShardIsDown(t *testing.T) {
 	shard := &slotMap{servers: startMasters(t, 2)}
-	client := newClient(t, list(shard.client(t)))
+	client := newClient(t, list(shard.client(t)), redlock.WithRejoinDelay(0)) // the second server is new
 	acquireExtendRelease(t, client, "before")
 
 	// The shard's master fails, and no other server takes over yet.
