@@ -9,8 +9,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/check/figures"
+	"github.com/quorumlock/quorumlock/chaos/odds"
 	"github.com/quorumlock/quorumlock/internal/testenv/golden"
 )
 
@@ -167,7 +170,29 @@ func TestReportsMatchTheirGoldenFiles(t *testing.T) {
 		}
 	}
 
+	texts["odds/commands.txt"] = strings.Join(advisedCommands(t), "\n\n")
+
 	golden.Match(t, texts)
+}
+
+// advisedCommands returns the distinct commands that make odds prints for all combinations of
+// answers. A test in cmd/redlock runs each of them.
+func advisedCommands(t *testing.T) (commands []string) {
+	command := regexp.MustCompile(`(?m)^ +redlock (run|lead) (.*\\\n)*.*`) // a backslash continues the line
+	for _, preset := range []string{"jobs", "cron", "leader", "records", "hot"} {
+		for _, data := range []string{"no", "yes"} {
+			for _, goOn := range []string{"", "no", "failover", "yes", "two"} {
+				n, err := odds.Parse(map[string]string{"preset": preset, "data": data, "go-on": goOn, "lease": "30s"})
+				require.NoError(t, err)
+				var text strings.Builder
+				require.NoError(t, Results{Table: new(odds.Compute(n))}.TerminalOdds(&text))
+				require.Regexp(t, command, text.String())
+				commands = append(commands, command.FindString(text.String()))
+			}
+		}
+	}
+	slices.Sort(commands)
+	return slices.Compact(commands)
 }
 
 // reportWriters returns the function that writes each report of a run, by the name of its golden file.

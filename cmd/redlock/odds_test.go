@@ -8,33 +8,14 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"github.com/quorumlock/quorumlock/chaos/odds"
-	chaosreport "github.com/quorumlock/quorumlock/chaos/report"
 )
 
 // "make odds" takes answers to questions about a workload, and advises a redlock command line for it.
-
-// printedCommand returns the command as make odds prints it for these answers.
-func printedCommand(t *testing.T, answers map[string]string) string {
-	t.Helper()
-	n, err := odds.Parse(answers)
-	require.NoError(t, err)
-	var text bytes.Buffer
-	require.NoError(t, chaosreport.Results{Table: new(odds.Compute(n))}.TerminalOdds(&text))
-
-	// A backslash continues the command on the next line.
-	command := regexp.MustCompile(`(?m)^ +redlock (run|lead) (.*\\\n)*.*`).FindString(text.String())
-	require.NotEmpty(t, command, "no command in:\n%s", &text)
-	return command
-}
 
 // assertRunsJob runs a command in a shell, and checks that it runs ./job once, under the lock, and prints nothing else.
 func assertRunsJob(t *testing.T, command string) {
@@ -81,16 +62,10 @@ func TestAdvisedCommandsRunAsPrinted(t *testing.T) {
 	}
 }
 
-// advisedCommands returns the distinct commands that make odds prints for all combinations of answers.
-func advisedCommands(t *testing.T) (commands []string) {
-	for _, preset := range []string{"jobs", "cron", "leader", "records", "hot"} {
-		for _, data := range []string{"no", "yes"} {
-			for _, goOn := range []string{"", "no", "failover", "yes", "two"} {
-				answers := map[string]string{"preset": preset, "data": data, "go-on": goOn, "lease": "30s"}
-				commands = append(commands, printedCommand(t, answers))
-			}
-		}
-	}
-	slices.Sort(commands)
-	return slices.Compact(commands)
+// advisedCommands returns the distinct commands that make odds prints. A test of the harness's
+// report keeps the file current.
+func advisedCommands(t *testing.T) []string {
+	text, err := os.ReadFile("../../chaos/report/testdata/golden/odds/commands.txt.golden")
+	require.NoError(t, err)
+	return strings.Split(string(text), "\n\n")
 }
