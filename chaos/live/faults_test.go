@@ -8,9 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
-	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
+	"github.com/quorumlock/quorumlock/internal/masters/embedded"
+	"github.com/quorumlock/quorumlock/internal/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 

@@ -7,10 +7,10 @@ import (
 	"testing"
 
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/chaos/live/masters"
-	"github.com/quorumlock/quorumlock/chaos/live/masters/kinds"
-	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/chaos/scenarios"
+	"github.com/quorumlock/quorumlock/internal/masters"
+	"github.com/quorumlock/quorumlock/internal/masters/kinds"
+	"github.com/quorumlock/quorumlock/internal/masters/masterstest"
 )
 
 // onEveryKind runs test on every kind of master, including containers, one kind at a time.

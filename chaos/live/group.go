@@ -8,8 +8,8 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/live/agent"
-	"github.com/quorumlock/quorumlock/chaos/live/masters"
-	"github.com/quorumlock/quorumlock/chaos/live/sentinel"
+	"github.com/quorumlock/quorumlock/internal/masters"
+	"github.com/quorumlock/quorumlock/internal/masters/sentinel"
 )
 
 // group adapts a run's Sentinel group to [chaos.BackendGroup].

@@ -14,8 +14,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/check"
 	"github.com/quorumlock/quorumlock/chaos/external"
 	"github.com/quorumlock/quorumlock/chaos/live/cluster"
-	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/live/resource"
+	"github.com/quorumlock/quorumlock/internal/masters"
 )
 
 // A Run specifies a scenario, the locking scheme to test, and the guard that protects the resource.

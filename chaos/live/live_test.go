@@ -15,13 +15,13 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/external/testlock"
 	"github.com/quorumlock/quorumlock/chaos/live"
 	"github.com/quorumlock/quorumlock/chaos/live/agent"
-	"github.com/quorumlock/quorumlock/chaos/live/masters"
-	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
-	"github.com/quorumlock/quorumlock/chaos/live/masters/kinds/kindstest"
-	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
 	"github.com/quorumlock/quorumlock/chaos/live/resource"
 	"github.com/quorumlock/quorumlock/chaos/scenarios"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
+	"github.com/quorumlock/quorumlock/internal/masters"
+	"github.com/quorumlock/quorumlock/internal/masters/embedded"
+	"github.com/quorumlock/quorumlock/internal/masters/kindstest"
+	"github.com/quorumlock/quorumlock/internal/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 

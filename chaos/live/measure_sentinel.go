@@ -7,7 +7,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/check/figures"
 	"github.com/quorumlock/quorumlock/chaos/live/agent"
-	"github.com/quorumlock/quorumlock/chaos/live/sentinel"
+	"github.com/quorumlock/quorumlock/internal/masters/sentinel"
 )
 
 // MeasureSentinel kills the master of a Sentinel group and measures how long it takes a

@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/external"
 	"github.com/quorumlock/quorumlock/chaos/live/agent"
-	"github.com/quorumlock/quorumlock/chaos/live/masters"
+	"github.com/quorumlock/quorumlock/internal/masters"
 )
 
 // ErrNeverGranted indicates that a lock program refused every attempt without reporting an error.

@@ -12,10 +12,10 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/check/figures"
 	"github.com/quorumlock/quorumlock/chaos/live"
-	"github.com/quorumlock/quorumlock/chaos/live/masters"
-	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
 	"github.com/quorumlock/quorumlock/chaos/report"
 	"github.com/quorumlock/quorumlock/chaos/schemes"
+	"github.com/quorumlock/quorumlock/internal/masters"
+	"github.com/quorumlock/quorumlock/internal/masters/embedded"
 )
 
 // DefaultPauses is how long a complete run measures process pauses in each state, idle and busy.

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
 	"github.com/quorumlock/quorumlock/chaos/report"
+	"github.com/quorumlock/quorumlock/internal/masters/embedded"
 )
 
 func TestMeasureClaimsMeasuresPausesButNotTheDiskOnMiniredis(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/live/cluster"
 	"github.com/quorumlock/quorumlock/chaos/scenarios"
-	"github.com/quorumlock/quorumlock/chaos/suite/cmdline"
+	"github.com/quorumlock/quorumlock/internal/cmdline"
 )
 
 func TestParseLocksQuotesTheOptionForAShell(t *testing.T) {

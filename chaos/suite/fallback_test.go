@@ -9,8 +9,8 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/live"
-	"github.com/quorumlock/quorumlock/chaos/live/masters"
-	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
+	"github.com/quorumlock/quorumlock/internal/masters"
+	"github.com/quorumlock/quorumlock/internal/masters/embedded"
 )
 
 func TestPoolForUsesMiniredisIfEitherFeatureNeedsIt(t *testing.T) {

@@ -7,9 +7,9 @@ import (
 	"io"
 
 	"github.com/quorumlock/quorumlock/chaos/live"
-	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/odds"
 	"github.com/quorumlock/quorumlock/chaos/report"
+	"github.com/quorumlock/quorumlock/internal/masters"
 )
 
 // addFigures adds the figures that are reported only when all scenarios run: the odds table and

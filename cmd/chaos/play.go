@@ -18,8 +18,8 @@ import (
 
 	playground "github.com/quorumlock/quorumlock/chaos/play"
 	"github.com/quorumlock/quorumlock/chaos/report"
-	"github.com/quorumlock/quorumlock/chaos/suite/cmdline"
 	"github.com/quorumlock/quorumlock/chaos/suite/progress"
+	"github.com/quorumlock/quorumlock/internal/cmdline"
 )
 
 // playgroundVar names an environment variable. Setting it to 0 omits the playground from reports.

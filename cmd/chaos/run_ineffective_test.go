@@ -21,15 +21,15 @@ import (
 // its path. Package mutants describes the format of the patches.
 func buildWithIneffectiveFaults(t *testing.T) string {
 	overlay, err := mutants.Apply("../..",
-		mutants.Mutant{Name: "proxy-cuts-nothing", Package: "chaos/live/proxy", Patch: "Cut() {\n...\n- p.cut = true"},
+		mutants.Mutant{Name: "proxy-cuts-nothing", Package: "internal/masters/proxy", Patch: "Cut() {\n...\n- p.cut = true"},
 		mutants.Mutant{
 			Name:    "proxy-holds-nothing",
-			Package: "chaos/live/proxy",
+			Package: "internal/masters/proxy",
 			Patch:   "Hold(dir Direction) {\n...\n- p.modes[dir] = hold",
 		},
 		mutants.Mutant{
 			Name:    "proxy-loses-no-reply",
-			Package: "chaos/live/proxy",
+			Package: "internal/masters/proxy",
 			Patch:   "LoseReply() {\n...\n- p.loseReply = true",
 		},
 		// Without this, each run would wait for 20 seconds until the proxy holds the write. 1e9 ns is one second.
@@ -41,7 +41,7 @@ func buildWithIneffectiveFaults(t *testing.T) string {
 	)
 	require.NoError(t, err)
 
-	const library = "../../chaos/live/masters/clocklib/clocklib.c"
+	const library = "../../internal/masters/clocklib/clocklib.c"
 	source, err := os.ReadFile(library)
 	require.NoError(t, err)
 

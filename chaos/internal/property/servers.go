@@ -14,11 +14,11 @@ import (
 	"syscall"
 
 	"github.com/quorumlock/quorumlock/chaos/internal/property/execute"
-	"github.com/quorumlock/quorumlock/chaos/live/masters"
-	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
 	"github.com/quorumlock/quorumlock/internal/await"
+	"github.com/quorumlock/quorumlock/internal/masters"
+	"github.com/quorumlock/quorumlock/internal/masters/embedded"
+	"github.com/quorumlock/quorumlock/internal/masters/probe"
 	"github.com/quorumlock/quorumlock/internal/nodes"
-	"github.com/quorumlock/quorumlock/internal/probe"
 )
 
 // OpenServers returns the masters that -nodes selects. The first call opens them, and prints its

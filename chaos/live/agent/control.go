@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/chaos/live/masters"
-	"github.com/quorumlock/quorumlock/chaos/live/proxy"
 	"github.com/quorumlock/quorumlock/chaos/scenarios/workload"
+	"github.com/quorumlock/quorumlock/internal/masters"
+	"github.com/quorumlock/quorumlock/internal/masters/proxy"
 )
 
 // StartWorkload starts a workload that runs in the background for the given number of iterations.

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/scenarios/workload"
+	"github.com/quorumlock/quorumlock/internal/masters"
 )
 
 // A client process sends its errors to the harness as JSON, and errors.Is must still recognize them.

@@ -8,11 +8,11 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorumlock/quorumlock/chaos/live/masters"
-	"github.com/quorumlock/quorumlock/chaos/live/masters/embedded"
-	"github.com/quorumlock/quorumlock/chaos/live/masters/kinds/kindstest"
-	"github.com/quorumlock/quorumlock/chaos/live/masters/masterstest"
-	"github.com/quorumlock/quorumlock/chaos/live/proxy"
+	"github.com/quorumlock/quorumlock/internal/masters"
+	"github.com/quorumlock/quorumlock/internal/masters/embedded"
+	"github.com/quorumlock/quorumlock/internal/masters/kindstest"
+	"github.com/quorumlock/quorumlock/internal/masters/masterstest"
+	"github.com/quorumlock/quorumlock/internal/masters/proxy"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/chaos/live/proxy"
 	"github.com/quorumlock/quorumlock/internal/await"
+	"github.com/quorumlock/quorumlock/internal/masters/proxy"
 )
 
 // ErrBusy indicates that the harness was too slow to run a step.

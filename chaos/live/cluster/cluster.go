@@ -17,8 +17,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/internal/await"
+	"github.com/quorumlock/quorumlock/internal/masters"
 )
 
 // A System describes a server product and how to run it.

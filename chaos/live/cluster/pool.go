@@ -8,8 +8,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/internal/child"
+	"github.com/quorumlock/quorumlock/internal/masters"
 )
 
 // A Pool manages the clusters of one [System]. It is safe for concurrent use.

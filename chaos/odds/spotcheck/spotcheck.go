@@ -12,9 +12,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/odds"
 	"github.com/quorumlock/quorumlock/internal/await"
+	"github.com/quorumlock/quorumlock/internal/masters"
 )
 
 // Address holds the inputs common to all cases, in the format of [odds.Numbers.Address]. They are
