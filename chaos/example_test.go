@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/chaos/schemes"
-	"github.com/quorumlock/quorumlock/chaos/sim"
+	"github.com/quorumlock/quorumlock/chaos/internal/schemes"
+	"github.com/quorumlock/quorumlock/chaos/internal/sim"
 )
 
 // This example runs Kleppmann's pause against Redlock on five simulated masters. Each client

@@ -20,7 +20,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/property/execute"
 	"github.com/quorumlock/quorumlock/chaos/internal/property/gen"
 	"github.com/quorumlock/quorumlock/chaos/internal/property/rule"
-	"github.com/quorumlock/quorumlock/chaos/sim"
+	"github.com/quorumlock/quorumlock/chaos/internal/sim"
 )
 
 // A search returns the smallest run that breaks a property, if it finds one.

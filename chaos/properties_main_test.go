@@ -21,10 +21,10 @@ import (
 	"github.com/redis/go-redis/v9/logging"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/internal/live/agent"
 	"github.com/quorumlock/quorumlock/chaos/internal/property"
 	"github.com/quorumlock/quorumlock/chaos/internal/property/evidence"
 	"github.com/quorumlock/quorumlock/chaos/internal/property/execute"
-	"github.com/quorumlock/quorumlock/chaos/live/agent"
 )
 
 var (

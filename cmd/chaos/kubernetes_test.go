@@ -18,7 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"gopkg.in/yaml.v3"
 
-	"github.com/quorumlock/quorumlock/chaos/report"
+	"github.com/quorumlock/quorumlock/chaos/internal/report"
 )
 
 // These tests check the manifests in docs/harness/kubernetes without a cluster, by parsing them and running

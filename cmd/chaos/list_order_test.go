@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorumlock/quorumlock/chaos/scenarios"
+	"github.com/quorumlock/quorumlock/chaos/internal/scenarios"
 )
 
 // firstScenarios are the rows of the table that a run prints first.

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/chaos/report"
+	"github.com/quorumlock/quorumlock/chaos/internal/report"
 )
 
 // The claim that a pause is a problem for every lock, "not just Redlock", needs runs of Redlock, etcd and

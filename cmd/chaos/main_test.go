@@ -18,12 +18,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/chaos/external"
-	"github.com/quorumlock/quorumlock/chaos/external/testlock"
-	"github.com/quorumlock/quorumlock/chaos/live/agent"
-	"github.com/quorumlock/quorumlock/chaos/report"
-	"github.com/quorumlock/quorumlock/chaos/suite"
-	"github.com/quorumlock/quorumlock/chaos/suite/progress"
+	"github.com/quorumlock/quorumlock/chaos/internal/external"
+	"github.com/quorumlock/quorumlock/chaos/internal/external/testlock"
+	"github.com/quorumlock/quorumlock/chaos/internal/live/agent"
+	"github.com/quorumlock/quorumlock/chaos/internal/report"
+	"github.com/quorumlock/quorumlock/chaos/internal/suite"
+	"github.com/quorumlock/quorumlock/chaos/internal/suite/progress"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 

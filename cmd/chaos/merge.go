@@ -15,9 +15,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/quorumlock/quorumlock/chaos/report"
+	"github.com/quorumlock/quorumlock/chaos/internal/report"
+	"github.com/quorumlock/quorumlock/chaos/internal/shard"
 	"github.com/quorumlock/quorumlock/internal/await"
-	"github.com/quorumlock/quorumlock/internal/shard"
 )
 
 func mergeCommand() *cobra.Command {

@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorumlock/quorumlock/chaos/report"
-	"github.com/quorumlock/quorumlock/internal/shard"
+	"github.com/quorumlock/quorumlock/chaos/internal/report"
+	"github.com/quorumlock/quorumlock/chaos/internal/shard"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 

@@ -13,10 +13,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/quorumlock/quorumlock/chaos/live"
-	"github.com/quorumlock/quorumlock/chaos/odds"
-	"github.com/quorumlock/quorumlock/chaos/report"
-	"github.com/quorumlock/quorumlock/chaos/suite/progress"
+	"github.com/quorumlock/quorumlock/chaos/internal/live"
+	"github.com/quorumlock/quorumlock/chaos/internal/odds"
+	"github.com/quorumlock/quorumlock/chaos/internal/report"
+	"github.com/quorumlock/quorumlock/chaos/internal/suite/progress"
 )
 
 // numberFlags holds the flags from which the advice and its table are computed.

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorumlock/quorumlock/chaos/odds"
+	"github.com/quorumlock/quorumlock/chaos/internal/odds"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 

@@ -13,7 +13,7 @@ import (
 	"runtime"
 	"strings"
 
-	"github.com/quorumlock/quorumlock/chaos/report"
+	"github.com/quorumlock/quorumlock/chaos/internal/report"
 )
 
 // Files and folders written by a run.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/quorumlock/quorumlock/chaos/suite"
+	"github.com/quorumlock/quorumlock/chaos/internal/suite"
 )
 
 func TestRunLeavesThePictureOnlyIfItRanThePauseWithFencing(t *testing.T) {

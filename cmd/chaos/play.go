@@ -16,9 +16,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	playground "github.com/quorumlock/quorumlock/chaos/play"
-	"github.com/quorumlock/quorumlock/chaos/report"
-	"github.com/quorumlock/quorumlock/chaos/suite/progress"
+	playground "github.com/quorumlock/quorumlock/chaos/internal/play"
+	"github.com/quorumlock/quorumlock/chaos/internal/report"
+	"github.com/quorumlock/quorumlock/chaos/internal/suite/progress"
 	"github.com/quorumlock/quorumlock/internal/cmdline"
 )
 

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	playground "github.com/quorumlock/quorumlock/chaos/play"
-	"github.com/quorumlock/quorumlock/chaos/report"
+	playground "github.com/quorumlock/quorumlock/chaos/internal/play"
+	"github.com/quorumlock/quorumlock/chaos/internal/report"
 )
 
 func TestReplayMatchesThePlayground(t *testing.T) {

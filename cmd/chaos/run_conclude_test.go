@@ -16,9 +16,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/chaos/odds"
-	"github.com/quorumlock/quorumlock/chaos/report"
-	"github.com/quorumlock/quorumlock/chaos/suite"
+	"github.com/quorumlock/quorumlock/chaos/internal/odds"
+	"github.com/quorumlock/quorumlock/chaos/internal/report"
+	"github.com/quorumlock/quorumlock/chaos/internal/suite"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorumlock/quorumlock/chaos/mutants"
+	"github.com/quorumlock/quorumlock/chaos/internal/mutants"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
@@ -35,7 +35,7 @@ func buildWithIneffectiveFaults(t *testing.T) string {
 		// Without this, each run would wait for 20 seconds until the proxy holds the write. 1e9 ns is one second.
 		mutants.Mutant{
 			Name:    "short-wait",
-			Package: "chaos/live/agent",
+			Package: "chaos/internal/live/agent",
 			Patch:   "- (c.ctx, replyTimeout)\n+ (c.ctx, 1e9)\n...\ns.Requests.Held > 0",
 		},
 	)

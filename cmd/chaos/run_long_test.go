@@ -5,7 +5,7 @@ package main
 import (
 	"testing"
 
-	"github.com/quorumlock/quorumlock/chaos/suite"
+	"github.com/quorumlock/quorumlock/chaos/internal/suite"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
@@ -21,7 +21,7 @@ func TestRunShowsTheBreakFirst(t *testing.T) {
 }
 
 // Each lock is unusual but correct, and runs a scenario that could mistake it for a buggy one.
-// chaos/external/testlock/variants.go defines the variants.
+// chaos/internal/external/testlock/variants.go defines the variants.
 func TestRunDoesNotBlameACorrectLock(t *testing.T) {
 	t.Parallel()
 	const holds = "holds, as expected"
@@ -88,5 +88,5 @@ func TestRunDoesNotBlameRedisPy(t *testing.T) {
 
 // redisPy returns the command of the example lock that uses redis-py, or skips the test.
 func redisPy(t *testing.T) string {
-	return testenv.Python(t, "redis") + " ../../chaos/external/examples/redis_py.py"
+	return testenv.Python(t, "redis") + " ../../chaos/examples/redis_py.py"
 }

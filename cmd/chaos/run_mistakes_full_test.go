@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/quorumlock/quorumlock/chaos/external/testlock"
+	"github.com/quorumlock/quorumlock/chaos/internal/external/testlock"
 )
 
 func TestFullRunOfAllScenariosDiagnosesEachBuggyLock(t *testing.T) {

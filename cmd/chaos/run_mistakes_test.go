@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorumlock/quorumlock/chaos/external/testlock"
-	"github.com/quorumlock/quorumlock/chaos/suite"
+	"github.com/quorumlock/quorumlock/chaos/internal/external/testlock"
+	"github.com/quorumlock/quorumlock/chaos/internal/suite"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/chaos/report"
+	"github.com/quorumlock/quorumlock/chaos/internal/report"
 )
 
 // endWithVerdict ensures that the last line of a run with --lock states whether the user's locks

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/chaos/report"
+	"github.com/quorumlock/quorumlock/chaos/internal/report"
 )
 
 // emptyLockFlag is the value of --lock that make passes if the user has not given a lock.

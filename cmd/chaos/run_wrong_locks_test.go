@@ -12,11 +12,11 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/quorumlock/quorumlock/chaos/scenarios/rules"
+	"github.com/quorumlock/quorumlock/chaos/internal/scenarios/rules"
 )
 
 // wrongLocks lists locks with a bug, the scenario that catches each, and a part of the advice that it must print.
-// chaos/external/testlock/variants.go defines the variants.
+// chaos/internal/external/testlock/variants.go defines the variants.
 var wrongLocks = []lockCase{
 	// This case comes first, because it takes a minute.
 	{masters: 3, variants: "breaker-never-closes", scenario: "masters-return", want: "retry a failed master"},

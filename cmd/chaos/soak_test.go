@@ -16,8 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/chaos/check"
-	"github.com/quorumlock/quorumlock/chaos/live/soak"
+	"github.com/quorumlock/quorumlock/chaos/internal/check"
+	"github.com/quorumlock/quorumlock/chaos/internal/soak"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 

@@ -12,8 +12,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorumlock/quorumlock/chaos/report"
-	"github.com/quorumlock/quorumlock/chaos/suite"
+	"github.com/quorumlock/quorumlock/chaos/internal/report"
+	"github.com/quorumlock/quorumlock/chaos/internal/suite"
 )
 
 // unexpectedFolder holds a subfolder for each run that had an unexpected result. The logs are kept

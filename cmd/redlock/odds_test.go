@@ -65,7 +65,7 @@ func TestAdvisedCommandsRunAsPrinted(t *testing.T) {
 // advisedCommands returns the distinct commands that make odds prints. A test of the harness's
 // report keeps the file current.
 func advisedCommands(t *testing.T) []string {
-	text, err := os.ReadFile("../../chaos/report/testdata/golden/odds/commands.txt.golden")
+	text, err := os.ReadFile("../../chaos/internal/report/testdata/golden/odds/commands.txt.golden")
 	require.NoError(t, err)
 	return strings.Split(string(text), "\n\n")
 }

@@ -11,9 +11,9 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/opening"
-	"github.com/quorumlock/quorumlock/chaos/scenarios"
-	"github.com/quorumlock/quorumlock/chaos/schemes"
-	"github.com/quorumlock/quorumlock/chaos/sim"
+	"github.com/quorumlock/quorumlock/chaos/internal/scenarios"
+	"github.com/quorumlock/quorumlock/chaos/internal/schemes"
+	"github.com/quorumlock/quorumlock/chaos/internal/sim"
 )
 
 // simulateClockJump returns the events of the scenario's own script, with Redlock and no guard.

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/internal/overview"
-	"github.com/quorumlock/quorumlock/chaos/scenarios"
+	"github.com/quorumlock/quorumlock/chaos/internal/scenarios"
 )
 
 func TestScenariosCoverEveryCellOfTheOverview(t *testing.T) {

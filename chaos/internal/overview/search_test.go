@@ -10,11 +10,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/chaos/check"
+	"github.com/quorumlock/quorumlock/chaos/internal/check"
 	"github.com/quorumlock/quorumlock/chaos/internal/overview"
-	"github.com/quorumlock/quorumlock/chaos/scenarios"
-	"github.com/quorumlock/quorumlock/chaos/schemes"
-	"github.com/quorumlock/quorumlock/chaos/sim"
+	"github.com/quorumlock/quorumlock/chaos/internal/scenarios"
+	"github.com/quorumlock/quorumlock/chaos/internal/schemes"
+	"github.com/quorumlock/quorumlock/chaos/internal/sim"
 )
 
 // The overview is the table that compares one Redis with Redlock. Each cell says whether a scenario

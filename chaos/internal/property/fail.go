@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/chaos/check"
+	"github.com/quorumlock/quorumlock/chaos/internal/check"
 	"github.com/quorumlock/quorumlock/chaos/internal/property/execute"
 	"github.com/quorumlock/quorumlock/chaos/internal/property/gen"
 	"github.com/quorumlock/quorumlock/chaos/internal/property/rule"

@@ -17,7 +17,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/internal/property/execute"
 	"github.com/quorumlock/quorumlock/chaos/internal/property/gen"
-	"github.com/quorumlock/quorumlock/chaos/live/soak"
+	"github.com/quorumlock/quorumlock/chaos/internal/soak"
 	"github.com/quorumlock/quorumlock/internal/await"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )

@@ -1,6 +1,6 @@
 package main
 
-// The tests are in chaos/report/markdown_script_test.go, beside the code that writes the report.
+// The tests are in chaos/internal/report/markdown_script_test.go, beside the code that writes the report.
 
 import (
 	"errors"

@@ -9,7 +9,7 @@
 //	masters/  Redis commands, one per line, whose words may contain the escapes of a Go string
 //	files/    a guarded file with the folder that has its token and holder
 //	lists/    masters' files, in which $MASTER0 and so on stand for the test's servers
-//	results/  the harness's results and stories, with long lists trimmed; chaos/report also checks
+//	results/  the harness's results and stories, with long lists trimmed; chaos/internal/report also checks
 //	          that it loads each of their fields
 //	plans/    the simulation's plans, one per line
 //	sql/      statements, one per line; internal/suites/sql opens them, because it has the drivers

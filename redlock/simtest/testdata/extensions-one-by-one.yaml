@@ -1,5 +1,5 @@
 # Every extension misses the master timeout of 200 ms. The set survives only if its locks repeat their extensions together.
-# chaos/mutants runs this plan against the mutant of the same name.
+# chaos/internal/mutants runs this plan against the mutant of the same name.
 seed: 1
 length: 25s
 masters: [{}, {}, {}]

@@ -6,7 +6,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/property/gen"
 	"github.com/quorumlock/quorumlock/chaos/internal/property/rule"
-	"github.com/quorumlock/quorumlock/chaos/sim"
+	"github.com/quorumlock/quorumlock/chaos/internal/sim"
 )
 
 // A System is a lock, together with the guard of the counter that the lock protects.

@@ -22,7 +22,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/quorumlock/quorumlock/chaos/sim"
+	"github.com/quorumlock/quorumlock/chaos/internal/sim"
 )
 
 const (

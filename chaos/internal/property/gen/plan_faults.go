@@ -9,7 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/quorumlock/quorumlock/chaos/sim"
+	"github.com/quorumlock/quorumlock/chaos/internal/sim"
 )
 
 // amounts generates the length of a fault: either close to the TTL, or anything up to 15 minutes.

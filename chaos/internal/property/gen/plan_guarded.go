@@ -11,7 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/chaos/sim"
+	"github.com/quorumlock/quorumlock/chaos/internal/sim"
 )
 
 // MasterFaults controls whether a plan may combine wrong master clocks with data loss.

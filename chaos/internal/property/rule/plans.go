@@ -4,7 +4,7 @@ package rule
 // guard only the data must be correct. In both cases, no lease may be too long, and the clients
 // must finish.
 
-import "github.com/quorumlock/quorumlock/chaos/check"
+import "github.com/quorumlock/quorumlock/chaos/internal/check"
 
 // CheckLock returns the rule that a run without a guard violates, or None.
 func CheckLock(v check.Verdict) Rule {

@@ -5,7 +5,7 @@ package rule
 
 import (
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/chaos/check"
+	"github.com/quorumlock/quorumlock/chaos/internal/check"
 )
 
 // A Result is what the rules need to know about the run of a script.

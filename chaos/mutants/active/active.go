@@ -1,7 +1,0 @@
-// Package active selects which mutant from chaos/mutants is enabled. It is an implementation detail
-// of the chaos harness, imported only by mutated sources.
-package active
-
-// Mutant is the name of the enabled mutant, or empty for none. It is set once, before anything
-// runs.
-var Mutant string
