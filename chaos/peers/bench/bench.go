@@ -86,8 +86,8 @@ import (
 
 	"go.etcd.io/etcd/api/v3/version"
 
-	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/chaos/peers/locks"
+	"github.com/quorumlock/quorumlock/internal/masters"
 )
 
 // Settings specifies how long a benchmark runs and which programs it starts.

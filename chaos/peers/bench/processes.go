@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorumlock/quorumlock/chaos/live/masters"
 	"github.com/quorumlock/quorumlock/internal/await"
+	"github.com/quorumlock/quorumlock/internal/masters"
 )
 
 // CompareProcesses benchmarks processes competing for a single lock, once for each process count in
