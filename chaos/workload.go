@@ -1,5 +1,7 @@
 package chaos
 
+import "fmt"
+
 // A Workload is what clients do to the resource while they hold the lock. In every workload, a
 // client reads a number and writes the next one. A number written twice means a lost increment, an
 // item sold twice or an overwritten record.
@@ -47,4 +49,33 @@ func (w Workload) Means() string {
 		return "the value is the length of a log, and each client appends one record"
 	}
 	return "the value is a counter, and each client increments it"
+}
+
+// StartWorkload starts the given number of workload iterations in the background. Each iteration
+// acquires the lock, reads, writes and releases.
+func (c *Client) StartWorkload(times int) {
+	c.script.do(func() error {
+		c.record(Event{Kind: Said, Text: fmt.Sprintf("starts its workload of up to %d writes", times)})
+		_, err := c.backend.StartWorkload(c.script.workload, times, "")
+		return err
+	})
+}
+
+// StartWorkloadAndStop is like [Client.StartWorkload] but pauses the client's process before its
+// first write.
+func (c *Client) StartWorkloadAndStop(times int) {
+	what := "starts its workload and is paused (SIGSTOP) before its first write"
+	c.fault(began(FaultPause, "pause"), what, func(b BackendClient) (string, error) {
+		return b.StartWorkload(c.script.workload, times, BeforeWrite)
+	})
+}
+
+// WaitWorkload waits for the workload to finish and returns the number of acknowledged writes.
+func (c *Client) WaitWorkload() (writes int) {
+	c.script.do(func() (err error) {
+		writes, err = c.backend.WaitWorkload()
+		c.record(Event{Kind: Said, Text: fmt.Sprintf("finishes its workload after %d writes", writes)})
+		return err
+	})
+	return writes
 }
