@@ -15,6 +15,8 @@
 //
 // # How a fault is caused
 //
+// Each kind of fault has a file: kill.go, pause.go, clock.go, network.go and storage.go.
+//
 // [Script.Kill] kills a master with SIGKILL, and [Script.Start] restarts it. The master comes
 // back empty, unless the scenario enables persistence.
 //
@@ -44,4 +46,20 @@
 // timings of each fault, and prints each failure as a one-line plan, which make replay reproduces.
 // In properties_test.go (make properties), rapid generates whole scripts, which then run both in
 // the simulation and on real servers. Their generators and rules are in internal/property.
+//
+// # The folders
+//
+//	cli        the chaos command
+//	examples   a lock in another language, for make chaos LOCK=...
+//	peers      a module with etcd, ZooKeeper, PostgreSQL and other Redis locks, for PEERS=all
+//
+// The rest is in internal:
+//
+//	scenarios, schemes, workload   what runs, and with which lock
+//	sim, live, soak                where it runs
+//	check, property, mutants       what checks it
+//	suite, report, odds, play      what a person gets
+//
+// The servers are started and broken by internal/masters, at the root of the module, because the
+// client's tests need them too.
 package chaos

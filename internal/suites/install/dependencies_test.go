@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"path"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -57,7 +58,7 @@ func TestOnlyTestsDependOnTestify(t *testing.T) {
 func TestOnlyTestsDependOnTestMachinery(t *testing.T) {
 	const module = "github.com/quorumlock/quorumlock/"
 	imports := importsOutsideTests(t)
-	require.Contains(t, imports["cmd/chaos/main.go"], "os", "the list must include the commands")
+	require.Contains(t, imports["cmd/chaos/main.go"], module+"chaos/cli", "the list must include the commands")
 
 	for _, machinery := range []string{"chaos/internal/property/", "redlock/simtest/internal/"} {
 		t.Run(machinery, func(t *testing.T) {
@@ -73,6 +74,19 @@ func TestOnlyTestsDependOnTestMachinery(t *testing.T) {
 			assert.Empty(t, importers, "only test files may import these packages")
 		})
 	}
+}
+
+// Whatever can be imported may be, and then cannot change freely.
+func TestHarnessExportsOnlyItsScenarioLanguageAndItsCommand(t *testing.T) {
+	importable := map[string]bool{}
+	for file := range importsOutsideTests(t) {
+		inHarness := strings.HasPrefix(file, "chaos/") && !strings.HasPrefix(file, "chaos/peers/")
+		if inHarness && !strings.Contains(file, "/internal/") {
+			importable[path.Dir(file)] = true
+		}
+	}
+
+	assert.Equal(t, map[string]bool{"chaos": true, "chaos/cli": true}, importable)
 }
 
 // importsOutsideTests returns the imports of each Go file that is not a test, by its path in the
