@@ -108,6 +108,7 @@ func importsOutsideTests(t *testing.T) map[string][]string {
 		if err != nil {
 			return err
 		}
+		imports[path] = nil // a file without imports is listed too
 		for _, spec := range file.Imports {
 			imports[path] = append(imports[path], strings.Trim(spec.Path.Value, `"`))
 		}
