@@ -40,6 +40,7 @@ func TestRollingRestartOfServersRefusesNoLock(t *testing.T) {
 }
 
 func TestAcquireIsRefusedAfterTheMasterOfASentinelGroupLosesLocks(t *testing.T) {
+	masterstest.Need(t, masters.Process)
 	// The long DownAfter keeps the Sentinels from starting a failover.
 	settings := chaos.Sentinel{DownAfter: time.Minute}
 	group, err := sentinel.Start(t.Context(), masterstest.NewPool(t, masters.Process), settings)
