@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"net/http"
 	"os"
 	"slices"
 	"sync"
@@ -25,6 +26,7 @@ const ownerLabel = "quorumlock.harness"
 const (
 	removeTimeout  = 3 * time.Minute // limit for all removal attempts, measured from the first
 	attemptTimeout = 15 * time.Second
+	conflictPause  = 250 * time.Millisecond // between attempts while another removal is in progress
 	cleanTimeout   = 30 * time.Second
 	maxSlotHold    = 3 * time.Second // keeps a hung removal from blocking the others
 )
@@ -198,12 +200,13 @@ func (c *container) Log() string {
 	return text.String()
 }
 
-// remove kills a container as if by SIGKILL and deletes it along with its volumes. It is not an
-// error if the container does not exist.
+// remove kills a container as if by SIGKILL and deletes it along with its volumes. It succeeds only
+// once the container is gone. It is not an error if the container does not exist.
 func (e *engine) remove(ctx context.Context, container string) error {
 	leave := removals.enter(ctx) // no timeout yet: a whole pool may be queued ahead of us
 	ctx, cancel := context.WithTimeout(ctx, removeTimeout)
 	defer cancel()
+	var conflict error // the latest 409, which explains a timeout
 	// Retry on timeout. The engine occasionally never answers a removal request but answers the
 	// next one immediately.
 	for ; ; leave = removals.enter(ctx) {
@@ -218,10 +221,18 @@ func (e *engine) remove(ctx context.Context, container string) error {
 		timedOut := attempt.Err() != nil
 		cancel()
 		leave()
-		if _, none := errors.AsType[*docker.NoSuchContainer](err); none || err == nil {
+		_, none := errors.AsType[*docker.NoSuchContainer](err)
+		refusal, refused := errors.AsType[*docker.Error](err)
+		switch {
+		case none || err == nil:
 			return nil
-		}
-		if !timedOut || ctx.Err() != nil {
+		case refused && refusal.Status == http.StatusConflict:
+			// An earlier request's removal is in progress. It may still fail, so keep asking.
+			conflict = err
+			await.Sleep(ctx, conflictPause)
+		case ctx.Err() != nil && conflict != nil:
+			return fmt.Errorf("remove container %.12s: %w after %w", container, err, conflict)
+		case !timedOut || ctx.Err() != nil:
 			return fmt.Errorf("remove container %.12s: %w", container, err)
 		}
 	}

@@ -4,6 +4,7 @@ package docker
 
 import (
 	"cmp"
+	"context"
 	"os"
 	"strings"
 	"testing"
@@ -20,11 +21,11 @@ import (
 )
 
 // startRedisContainer starts a durable master, and returns its container ID and URL.
-func startRedisContainer(t *testing.T, pool *dockertest.Pool) (id, url string) {
+func startRedisContainer(t *testing.T, e *engine) (id, url string) {
 	t.Helper()
 	const command = "redis-server --appendonly yes --appendfsync always --maxmemory-policy noeviction --protected-mode no"
 	repository, tag, _ := strings.Cut(cmp.Or(os.Getenv(imageVar), "redis:7.4"), ":")
-	r, err := pool.RunWithOptions(&dockertest.RunOptions{
+	r, err := e.pool.RunWithOptions(&dockertest.RunOptions{
 		Repository:   repository,
 		Tag:          tag,
 		Cmd:          strings.Fields(command),
@@ -32,7 +33,7 @@ func startRedisContainer(t *testing.T, pool *dockertest.Pool) (id, url string) {
 	})
 	require.NoError(t, err)
 	r.Expire(600) // seconds, in case this process dies before its cleanup
-	t.Cleanup(func() { require.NoError(t, pool.Purge(r)) })
+	t.Cleanup(func() { require.NoError(t, e.remove(context.Background(), r.Container.ID)) })
 
 	// Without a port, the URL would lead to whatever listens on 6379.
 	port := r.GetPort("6379/tcp")
@@ -63,7 +64,7 @@ func TestAcquireNeedsThreeOfFiveContainers(t *testing.T) {
 
 	var containers, urls []string
 	for range 5 {
-		id, url := startRedisContainer(t, pool)
+		id, url := startRedisContainer(t, e)
 		containers = append(containers, id)
 		urls = append(urls, url)
 	}
