@@ -19,10 +19,20 @@
 // readers-* call Acquire with subscriptions.
 //
 // It does not show that other bugs would be caught. A bug that merely costs a few round trips goes
-// unnoticed, and the order of waiters is checked only in the absence of faults. Bugs in a Lua
-// script are seeded into redlock/transport/memory, the simulator's model of a master, which its own
-// test compares with the script on a real server. Finally, where two checks protect against the
-// same thing, removing one of them is not detected.
+// unnoticed, and the order of waiters is checked only in the absence of faults. The simulator
+// runs no Lua, so all.txt seeds a script's bugs into redlock/transport/memory, its model of a master.
+// Finally, where two checks protect against the same thing, removing one of them is not detected.
+//
+// # Mutants of the Lua scripts
+//
+// Real masters run the Lua scripts, and so does the guard for a value in Redis. lua.txt lists a
+// mutant for each check in them on which mutual exclusion or a token rests, with the test that
+// catches it. That test belongs to the script's package, and make test runs it.
+//
+//	go test -tags long -run EveryLuaMutant ./chaos/internal/mutants
+//
+// This command builds each package's tests once, with an overlay that takes the mutated script from
+// the environment. Each named test must pass without the mutant, and fail by an assertion with it.
 //
 // # Mutants for the checkers in redlock/simtest
 //
@@ -51,4 +61,14 @@
 // that appear on another line. Lines starting with "&" bind additional names from one other
 // function. Variables declared by the mutant must begin with a capital letter. Exported and
 // predeclared names match literally.
+//
+// A paragraph of lua.txt names a Lua file and a test instead of a package and a property:
+//
+//	no-increment: a grant does not advance a counter that is ahead of the proposal
+//	grant.lua, caught by TestScriptAdvancesTheCounterForEachGrant
+//	- return counted + 1
+//	+ return counted
+//
+// Its patch must match exactly one place in that file. It matches literally, apart from the amount
+// of white space, so it has no wildcards and no "..." or "&" lines.
 package mutants

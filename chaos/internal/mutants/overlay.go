@@ -15,6 +15,9 @@ import (
 // An Overlay maps source file paths to the contents to compile in their place.
 type Overlay map[string]string
 
+// importActive follows the package clause of a mutated file, on the same line.
+const importActive = `; import mutants "github.com/quorumlock/quorumlock/internal/mutants/active"`
+
 // Apply returns an overlay for the module in root with all the given mutants applied at once. The
 // mutants must not overlap.
 func Apply(root string, all ...Mutant) (Overlay, error) {
@@ -43,8 +46,7 @@ func ApplySwitched(root string, all ...Mutant) (Overlay, error) {
 		switches = append(switches, edit{function: e.function, from: e.begin, to: e.begin, text: text})
 		if !imports[e.path] {
 			imports[e.path] = true
-			const importDecl = `; import mutants "github.com/quorumlock/quorumlock/internal/mutants/active"`
-			switches = append(switches, edit{function: e.function, from: e.clause, to: e.clause, text: importDecl})
+			switches = append(switches, edit{function: e.function, from: e.clause, to: e.clause, text: importActive})
 		}
 	}
 	return overlayOf(switches), nil

@@ -1,5 +1,5 @@
 // Package active selects which mutant from chaos/internal/mutants is enabled. It is an implementation detail
-// of the chaos harness, imported only by mutated sources.
+// of the chaos harness, and the client imports it only where its sources are mutated.
 package active
 
 // Mutant is the name of the enabled mutant, or empty for none. It is set once, before anything
