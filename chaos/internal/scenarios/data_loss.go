@@ -1,6 +1,10 @@
 package scenarios
 
-import "github.com/quorumlock/quorumlock/chaos"
+import (
+	"time"
+
+	"github.com/quorumlock/quorumlock/chaos"
+)
 
 // Scenarios in which masters lose data.
 
@@ -12,14 +16,19 @@ var crashAlone = chaos.Scenario{
 	Expect: withPublished(chaos.Holds, onlyOneMasterBreaks()),
 
 	BeyondAlgorithm: true, // a lock may settle for a bare majority
-	Play: func(s *chaos.Script) {
-		one, two := s.Client(1), s.Client(2)
-		acquireEverywhere(s, one)
-		one.Read()
-		s.Restart("A")
-		two.TryAcquireFor(s.TTL / 2)
-		workConcurrently(one, two)
-	},
+
+	Play: func(s *chaos.Script) { loseOneOfAllKeys(s, s.Restart, s.TTL/2) },
+}
+
+// loseOneOfAllKeys is the script of clockJumpAlone with another fault: client 1 has its key on all
+// masters, fault hits one of them, and client 2 tries to get the lock for up to timeout.
+func loseOneOfAllKeys(s *chaos.Script, fault func(master string), timeout time.Duration) {
+	one, two := s.Client(1), s.Client(2)
+	acquireEverywhere(s, one)
+	one.Read()
+	fault("A")
+	two.TryAcquireFor(timeout)
+	workConcurrently(one, two)
 }
 
 var crashNoPersistence = chaos.Scenario{
@@ -40,15 +49,20 @@ var crashNoPersistence = chaos.Scenario{
 	}),
 
 	BeyondAlgorithm: true, // the Redis documentation leaves the delay to the operator
-	Play: func(s *chaos.Script) {
-		one, two := s.Client(1), s.Client(2)
-		shared := s.Split(one, two)
-		one.Acquire()
-		one.Read()
-		s.Restart(shared)
-		two.TryAcquireFor(s.TTL / 2)
-		workConcurrently(one, two)
-	},
+
+	Play: func(s *chaos.Script) { loseSharedKey(s, s.Restart, s.TTL/2) },
+}
+
+// loseSharedKey is the script of clockJump with another fault: client 1 has a bare majority, fault
+// hits a master that both clients reach, and client 2 tries to get the lock for up to timeout.
+func loseSharedKey(s *chaos.Script, fault func(master string), timeout time.Duration) {
+	one, two := s.Client(1), s.Client(2)
+	shared := s.Split(one, two)
+	one.Acquire()
+	one.Read()
+	fault(shared)
+	two.TryAcquireFor(timeout)
+	workConcurrently(one, two)
 }
 
 var crashAll = chaos.Scenario{
@@ -88,14 +102,8 @@ var flushAlone = chaos.Scenario{
 	}),
 
 	BeyondAlgorithm: true, // a lock may settle for a bare majority
-	Play: func(s *chaos.Script) {
-		one, two := s.Client(1), s.Client(2)
-		acquireEverywhere(s, one)
-		one.Read()
-		s.Flush("A")
-		two.TryAcquireFor(s.TTL / 4)
-		workConcurrently(one, two)
-	},
+
+	Play: func(s *chaos.Script) { loseOneOfAllKeys(s, s.Flush, s.TTL/4) },
 }
 
 var flush = chaos.Scenario{
@@ -107,15 +115,7 @@ var flush = chaos.Scenario{
 		"redlock-one": {chaos.NoGuard: chaos.Breaks, chaos.GuardReadsWrites: chaos.Holds},
 		"redlock":     {chaos.NoGuard: chaos.Breaks, chaos.GuardReadsWrites: chaos.Holds},
 	}),
-	Play: func(s *chaos.Script) {
-		one, two := s.Client(1), s.Client(2)
-		shared := s.Split(one, two)
-		one.Acquire()
-		one.Read()
-		s.Flush(shared)
-		two.TryAcquireFor(s.TTL / 4)
-		workConcurrently(one, two)
-	},
+	Play: func(s *chaos.Script) { loseSharedKey(s, s.Flush, s.TTL/4) },
 }
 
 var twoCrashes = chaos.Scenario{
@@ -361,15 +361,7 @@ var powerLossEverysec = chaos.Scenario{
 		// The restarted master cannot vote yet, so no guard is needed.
 		"redlock-rejoin": {chaos.NoGuard: chaos.Holds},
 	}),
-	Play: func(s *chaos.Script) {
-		one, two := s.Client(1), s.Client(2)
-		shared := s.Split(one, two)
-		one.Acquire()
-		one.Read()
-		s.PowerLoss(shared)
-		two.TryAcquireFor(s.TTL / 2)
-		workConcurrently(one, two)
-	},
+	Play: func(s *chaos.Script) { loseSharedKey(s, s.PowerLoss, s.TTL/2) },
 }
 
 var failover = chaos.Scenario{
