@@ -31,14 +31,23 @@ var hangs = injection{
 	},
 }
 
-var masterRestart = Fault{
-	Name: "master-restart", About: "a master is killed and restarts immediately with its data",
-	Uses: []injection{cuts, restarts},
-	Draw: func(b *planBuilder) {
+// oneMasterFault returns a fault that may partition the clients, and applies i to a random master.
+// drawAmount is nil if i takes no amount.
+func oneMasterFault(name, about string, i injection, drawAmount func(*planBuilder) time.Duration) Fault {
+	draw := func(b *planBuilder) {
 		b.maybePartition()
-		b.add("restart", b.master(), 0)
-	},
+		master, amount := b.master(), time.Duration(0)
+		if drawAmount != nil {
+			amount = drawAmount(b)
+		}
+		b.add(i.name, master, amount)
+	}
+	return Fault{Name: name, About: about, Uses: []injection{cuts, i}, Draw: draw}
 }
+
+var masterRestart = oneMasterFault("master-restart",
+	"a master is killed and restarts immediately with its data",
+	restarts, nil)
 
 var restarts = injection{
 	name:     "restart",
@@ -51,14 +60,9 @@ var restarts = injection{
 	},
 }
 
-var masterAmnesia = Fault{
-	Name: "master-amnesia", About: "a master without an append-only file is killed and restarts empty",
-	Uses: []injection{cuts, restartsEmpty},
-	Draw: func(b *planBuilder) {
-		b.maybePartition()
-		b.add("restart-empty", b.master(), 0)
-	},
-}
+var masterAmnesia = oneMasterFault("master-amnesia",
+	"a master without an append-only file is killed and restarts empty",
+	restartsEmpty, nil)
 
 var restartsEmpty = injection{
 	name:     "restart-empty",
@@ -72,14 +76,9 @@ var restartsEmpty = injection{
 	},
 }
 
-var masterDiskLoss = Fault{
-	Name: "master-disk-loss", About: "a master with an append-only file restarts on an empty disk",
-	Uses: []injection{cuts, losesDisk},
-	Draw: func(b *planBuilder) {
-		b.maybePartition()
-		b.add("amnesia", b.master(), 0)
-	},
-}
+var masterDiskLoss = oneMasterFault("master-disk-loss",
+	"a master with an append-only file restarts on an empty disk",
+	losesDisk, nil)
 
 // losesDisk empties a master that reports an append-only file, so no client suspects the loss.
 var losesDisk = injection{
@@ -94,14 +93,9 @@ var losesDisk = injection{
 	},
 }
 
-var masterPowerLoss = Fault{
-	Name: "master-power-loss", About: "a master loses power, and with it its latest writes",
-	Uses: []injection{cuts, losesPower},
-	Draw: func(b *planBuilder) {
-		b.maybePartition()
-		b.add("power-loss", b.master(), b.lag())
-	},
-}
+var masterPowerLoss = oneMasterFault("master-power-loss",
+	"a master loses power, and with it its latest writes",
+	losesPower, (*planBuilder).lag)
 
 var losesPower = injection{
 	name:     "power-loss",
@@ -115,14 +109,9 @@ var losesPower = injection{
 	},
 }
 
-var failover = Fault{
-	Name: "failover", About: "a master fails over to a lagging replica",
-	Uses: []injection{cuts, failsOver},
-	Draw: func(b *planBuilder) {
-		b.maybePartition()
-		b.add("forget", b.master(), b.lag())
-	},
-}
+var failover = oneMasterFault("failover",
+	"a master fails over to a lagging replica",
+	failsOver, (*planBuilder).lag)
 
 // failsOver replaces the master with a lagging replica that has the same uptime.
 var failsOver = injection{
@@ -137,23 +126,13 @@ var failsOver = injection{
 	},
 }
 
-var masterClockForward = Fault{
-	Name: "master-clock-forward", About: "a master's clock jumps ahead",
-	Uses: []injection{cuts, stepsMasterClock},
-	Draw: func(b *planBuilder) {
-		b.maybePartition()
-		b.add("clock", b.master(), b.length())
-	},
-}
+var masterClockForward = oneMasterFault("master-clock-forward",
+	"a master's clock jumps ahead",
+	stepsMasterClock, (*planBuilder).length)
 
-var masterClockBack = Fault{
-	Name: "master-clock-back", About: "a master's clock jumps back",
-	Uses: []injection{cuts, stepsMasterClock},
-	Draw: func(b *planBuilder) {
-		b.maybePartition()
-		b.add("clock", b.master(), -b.length())
-	},
-}
+var masterClockBack = oneMasterFault("master-clock-back",
+	"a master's clock jumps back",
+	stepsMasterClock, func(b *planBuilder) time.Duration { return -b.length() })
 
 var stepsMasterClock = injection{
 	name:     "clock",
