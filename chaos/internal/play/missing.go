@@ -19,7 +19,7 @@ func (r *Run) missingInPlan() (notes []string) {
 	for i, f := range r.Plan.Faults {
 		_, happened := r.Trace.Injected[i]
 		switch {
-		case f.Master >= string(rune('A'+r.Plan.Masters)):
+		case f.Master >= sim.MasterName(r.Plan.Masters):
 			note := fmt.Sprintf("This lock does not use master %s, so a fault there has no effect.", f.Master)
 			notes = append(notes, note)
 		case !happened:

@@ -84,16 +84,16 @@ func (b *planBuilder) setClientClocks() {
 }
 
 // master returns the name of a random master used by the scheme.
-func (b *planBuilder) master() string { return string(rune('A' + b.IntN(b.masters))) }
+func (b *planBuilder) master() string { return MasterName(b.IntN(b.masters)) }
 
 // sharedMaster returns a master from which the fewest clients are partitioned. The plan must not
 // yet contain any faults other than cuts.
 func (b *planBuilder) sharedMaster() string {
 	faults := make([]int, b.masters)
 	for _, f := range b.plan.Faults {
-		faults[f.Master[0]-'A']++
+		faults[masterIndex(f.Master)]++
 	}
-	return string(rune('A' + slices.Index(faults, slices.Min(faults))))
+	return MasterName(slices.Index(faults, slices.Min(faults)))
 }
 
 // addOnAllMasters adds the fault to every master, all before the same step.
@@ -101,7 +101,7 @@ func (b *planBuilder) addOnAllMasters(fault string, amount time.Duration) {
 	b.add(fault, "A", amount)
 	same := b.plan.Faults[len(b.plan.Faults)-1]
 	for i := 1; i < b.masters; i++ {
-		same.Master = string(rune('A' + i))
+		same.Master = MasterName(i)
 		b.plan.Faults = append(b.plan.Faults, same)
 	}
 }
@@ -185,7 +185,7 @@ func (b *planBuilder) partitionClients() {
 	for client := 1; client <= b.plan.Clients; client++ {
 		for _, master := range b.Perm(b.masters)[:b.masters-b.quorum] {
 			b.plan.Faults = append(b.plan.Faults, Injection{
-				Client: strconv.Itoa(client), Step: 1, Fault: "cut", Master: string(rune('A' + master)),
+				Client: strconv.Itoa(client), Step: 1, Fault: "cut", Master: MasterName(master),
 			})
 		}
 	}

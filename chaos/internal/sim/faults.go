@@ -145,7 +145,7 @@ func (w *World) inject(c *client, index int, before string) {
 	if i.Master == "" {
 		e.Text = kind.apply(w, c, nil, i.Amount) + before
 	} else {
-		m := w.masters[i.Master[0]-'A']
+		m := w.masters[masterIndex(i.Master)]
 		e.Actor = m.name
 		e.Text = kind.apply(w, c, m, i.Amount)
 		w.obstruct(&m.host, 0) // even a lost packet costs a timeout

@@ -127,4 +127,4 @@ var drops = injection{
 	},
 }
 
-func (w *World) link(c *client, m *master) *link { return &c.links[m.name[0]-'A'] }
+func (w *World) link(c *client, m *master) *link { return &c.links[masterIndex(m.name)] }

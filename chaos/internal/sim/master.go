@@ -7,6 +7,12 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport/memory"
 )
 
+// MasterName returns the name of the master with the zero-based index i: A, B and so on.
+func MasterName(i int) string { return string(rune('A' + i)) }
+
+// masterIndex is the inverse of MasterName.
+func masterIndex(name string) int { return int(name[0] - 'A') }
+
 // epoch is the wall-clock time at the start of a run.
 var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 

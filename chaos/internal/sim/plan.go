@@ -178,7 +178,7 @@ func (p *Plan) parseWord(word string) error {
 	if client, err := strconv.Atoi(i.Client); err != nil || client < 1 || client > p.Clients {
 		return fmt.Errorf("fault %q: there is no client %s", word, i.Client)
 	}
-	if p.Masters > 0 && i.Master >= string(rune('A'+p.Masters)) {
+	if p.Masters > 0 && i.Master >= MasterName(p.Masters) {
 		return fmt.Errorf("fault %q: there is no master %s", word, i.Master)
 	}
 	p.Faults = append(p.Faults, i)

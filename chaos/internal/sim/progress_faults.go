@@ -152,7 +152,7 @@ func (b *planBuilder) rollingRestart() {
 			Client: "1",
 			At:     at,
 			Fault:  reboots.name,
-			Master: string(rune('A' + i)),
+			Master: MasterName(i),
 			Amount: down,
 		})
 		at += down + p.Lease

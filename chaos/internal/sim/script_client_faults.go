@@ -59,7 +59,7 @@ func (c *scriptClient) onLinks(masters []string, change func(*link)) (string, er
 		if _, err := c.backend.Master(name); err != nil {
 			return "", err
 		}
-		change(&c.links[name[0]-'A'])
+		change(&c.links[masterIndex(name)])
 	}
 	return "", nil
 }
@@ -81,7 +81,7 @@ func (c *scriptClient) LoseReply(master string) (string, error) {
 }
 
 func (c *scriptClient) LostReply(master string) (proof string, err error) {
-	broke := c.links[master[0]-'A'].broke
+	broke := c.links[masterIndex(master)].broke
 	if broke == 0 {
 		return "", fmt.Errorf("%w: no connection broke", errNoEffect)
 	}

@@ -77,7 +77,7 @@ func (p Plan) Fits(scheme chaos.Scheme) error {
 		return errors.New("the lock " + scheme.Name + " does not support waiting, so the simulation cannot check its progress")
 	}
 	for _, f := range p.Faults {
-		if f.Master >= string(rune('A'+max(scheme.Masters, usualMasters))) {
+		if f.Master >= MasterName(max(scheme.Masters, usualMasters)) {
 			return fmt.Errorf("fault %q: the lock %s has no master %s", f, scheme.Name, f.Master)
 		}
 	}

@@ -108,7 +108,7 @@ func (r *Runner) world(scheme chaos.Scheme, plan Plan, each func(chaos.Event)) *
 	if r.masters == nil {
 		r.random = rand.New(&r.source)
 		for i := range chaos.MaxMasters {
-			r.masters = append(r.masters, &master{name: string(rune('A' + i)), kernel: k})
+			r.masters = append(r.masters, &master{name: MasterName(i), kernel: k})
 		}
 	}
 	r.source.Seed(plan.Seed, 0)

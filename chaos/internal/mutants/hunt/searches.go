@@ -152,7 +152,7 @@ func (d *planBuilder) upTo(most time.Duration) time.Duration {
 func (d *planBuilder) inject(at place, fault string, master int, amount time.Duration) {
 	i := sim.Injection{Client: at.client, Step: at.step, Fault: fault, Amount: amount}
 	if master >= 0 {
-		i.Master = string(rune('A' + master))
+		i.Master = sim.MasterName(master)
 	}
 	d.plan.Faults = append(d.plan.Faults, i)
 }
