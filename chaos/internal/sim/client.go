@@ -85,9 +85,7 @@ type simulated struct{ *client }
 
 func (s simulated) Elapsed() time.Duration { return s.world.kernel.now }
 
-func (s simulated) Random(d time.Duration) time.Duration {
-	return time.Duration(s.world.random.Uint64N(uint64(d)))
-}
+func (s simulated) Random(d time.Duration) time.Duration { return s.world.randomDuration(d) }
 
 // NewMark takes the mark from a counter, which is as good as a random number because the guard only
 // tests marks for equality. Drawing a number would change the schedule of every stored plan.

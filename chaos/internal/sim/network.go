@@ -196,7 +196,7 @@ func (c *client) later(f func()) {
 // delay returns the transit time of the next packet. It consumes the one-off delay *extra and, on a
 // link to a master, records that delay as an obstacle.
 func (l *link) delay(extra *time.Duration) time.Duration {
-	d := latency + l.distance + time.Duration(l.client.world.random.Uint64N(uint64(l.jitter))) + *extra
+	d := latency + l.distance + l.client.world.randomDuration(l.jitter) + *extra
 	if *extra > 0 && l.master != nil {
 		l.client.world.obstruct(&l.master.host, d)
 	}

@@ -63,11 +63,6 @@ func (w *World) startGroup(settings *chaos.Sentinel) {
 
 func (g *group) master() *master { return g.world.masters[0] }
 
-// upTo returns a random duration in [0, d).
-func (g *group) upTo(d time.Duration) time.Duration {
-	return time.Duration(g.world.random.Uint64N(uint64(d)))
-}
-
 // watched reports whether m is the master that the Sentinels currently monitor.
 func (m *master) watched() bool { return m.group != nil && m.group.master() == m }
 
@@ -97,11 +92,11 @@ func (g *group) beginOutage() {
 	r := &m.replication
 	// A master that is still waiting for a full sync lost its replicas earlier, and keeps those
 	// times.
-	if refusesFrom := k.at(g.MaxLag + g.upTo(replicationTick)); r.copied <= k.now {
+	if refusesFrom := k.at(g.MaxLag + g.world.randomDuration(replicationTick)); r.copied <= k.now {
 		r.lost, r.refusesFrom = k.now, refusesFrom
 	}
 	r.back = clock.Forever
-	failover := g.Detection() + MinElection + g.upTo(MaxElection-MinElection)
+	failover := g.Detection() + MinElection + g.world.randomDuration(MaxElection-MinElection)
 	k.after(failover, nil, func() {
 		if g.outage == o {
 			g.promote()
@@ -117,7 +112,7 @@ func (g *group) endOutage() {
 	if now-g.outage.since <= g.Detection() {
 		g.outage = nil
 		r := &g.master().replication
-		r.back = max(now+g.upTo(replicationTick), r.copied)
+		r.back = max(now+g.world.randomDuration(replicationTick), r.copied)
 	}
 }
 
@@ -127,7 +122,7 @@ func (m *master) awaitFullSync() {
 	now := m.kernel.now
 	m.replication = replication{lost: now, back: clock.Forever, refusesFrom: now}
 	if m.watched() && m.group.outage == nil {
-		m.replication.copied = now + MinFullSync + m.group.upTo(MaxFullSync-MinFullSync)
+		m.replication.copied = now + MinFullSync + m.group.world.randomDuration(MaxFullSync-MinFullSync)
 		m.replication.back = m.replication.copied
 	}
 }
@@ -145,7 +140,7 @@ func (g *group) promote() {
 	}
 	g.outage = nil
 	now := w.kernel.now // the other replica does not need a full sync
-	promoted.replication = replication{lost: now, back: now + g.upTo(replicationTick), refusesFrom: now}
+	promoted.replication = replication{lost: now, back: now + w.randomDuration(replicationTick), refusesFrom: now}
 	w.obstruct(&promoted.host, 0) // clients had to wait for the promotion
 	g.switchClients()
 	w.record(chaos.Event{

@@ -86,7 +86,7 @@ func (r *Runner) run(scheme chaos.Scheme, plan Plan, each func(chaos.Event)) (*W
 		c := w.newClient(number)
 		w.clients = append(w.clients, c)
 		// Stagger the clients' start times.
-		w.kernel.spawn(&c.host, time.Duration(w.random.Uint64N(uint64(spread))), c.run)
+		w.kernel.spawn(&c.host, w.randomDuration(spread), c.run)
 		for i := range plan.Faults {
 			if f := &plan.Faults[i]; f.At > 0 && f.Client == c.name {
 				w.kernel.after(f.At, nil, func() { w.inject(c, i, "") })
@@ -164,4 +164,9 @@ func (w *World) record(e chaos.Event) {
 	if w.each != nil {
 		w.each(e)
 	}
+}
+
+// randomDuration returns a duration in [0, d).
+func (w *World) randomDuration(d time.Duration) time.Duration {
+	return time.Duration(w.random.Uint64N(uint64(d)))
 }
