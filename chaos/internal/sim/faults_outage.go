@@ -11,15 +11,20 @@ import (
 // This file defines prolonged outages, during which Sentinels may replace the master. The search
 // never generates them.
 
+// killFor kills m, and records that it stays down for at least d. The caller schedules the restart.
+func (w *World) killFor(m *master, d time.Duration) {
+	m.upAt = max(m.upAt, w.kernel.at(d))
+	m.kill()
+	w.obstruct(&m.host, d)
+}
+
 var kills = injection{
 	name:     "kill",
 	kind:     chaos.FaultDataLoss,
 	onMaster: true,
 	amount:   length,
 	apply: func(w *World, _ *client, m *master, d time.Duration) string {
-		m.upAt = max(m.upAt, w.kernel.at(d))
-		m.kill()
-		w.obstruct(&m.host, d)
+		w.killFor(m, d)
 		w.kernel.after(d, nil, func() {
 			if m.down && w.kernel.now >= m.upAt {
 				m.start()

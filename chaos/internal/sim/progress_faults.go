@@ -230,9 +230,7 @@ var reboots = injection{
 	onMaster: true,
 	amount:   length,
 	apply: func(w *World, _ *client, m *master, d time.Duration) string {
-		m.upAt = max(m.upAt, w.kernel.at(d))
-		m.kill()
-		w.obstruct(&m.host, d)
+		w.killFor(m, d)
 		w.kernel.after(d, nil, func() {
 			m.down = w.kernel.now < m.upAt
 			m.updateGroup()
