@@ -13,7 +13,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
-// A plainClient sends the commands of the schemes that use several masters, but not package redlock.
+// A plainClient sends the commands of the schemes that use the transport, but not package redlock.
 type plainClient struct {
 	env     chaos.Env
 	masters *transport.Masters // shared by all locks, since each master has one request queue

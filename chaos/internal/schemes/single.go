@@ -36,16 +36,14 @@ var singleFailover = chaos.Scheme{
 func openSingle(env chaos.Env) (chaos.Locker, error) { return newSingle(env), nil }
 
 func newSingle(env chaos.Env) singleClient {
-	return singleClient{env, transport.NewMasters(env.Masters[:1], env.Clock)}
+	env.Masters = env.Masters[:1]
+	return singleClient{newPlainClient(env)}
 }
 
 // replyTimeout is the go-redis default.
 const replyTimeout = 5 * time.Second
 
-type singleClient struct {
-	env     chaos.Env
-	masters *transport.Masters // shared by all locks, since each master has one request queue
-}
+type singleClient struct{ plainClient }
 
 func (c singleClient) Acquire(ctx context.Context, name string) (chaos.Hold, error) {
 	value, err := newValue(c.env)
@@ -53,10 +51,9 @@ func (c singleClient) Acquire(ctx context.Context, name string) (chaos.Hold, err
 		return nil, fmt.Errorf("acquire %q: %w", name, err)
 	}
 	h := &singleHold{
-		lease:   lease{clock: c.env.Clock},
-		env:     c.env,
-		masters: c.masters,
-		request: transport.Request{Name: name, Value: value, TTL: c.env.TTL, Timeout: replyTimeout},
+		plainClient: c.plainClient,
+		lease:       lease{clock: c.env.Clock},
+		request:     transport.Request{Name: name, Value: value, TTL: c.env.TTL, Timeout: replyTimeout},
 	}
 	if c.env.Wait > 0 {
 		if err := h.acquireAndWait(ctx); err != nil {
@@ -76,9 +73,8 @@ func (c singleClient) Acquire(ctx context.Context, name string) (chaos.Hold, err
 }
 
 type singleHold struct {
+	plainClient
 	lease
-	env     chaos.Env
-	masters *transport.Masters
 	request transport.Request
 	token   redlock.Token
 }
