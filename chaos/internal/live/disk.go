@@ -11,22 +11,17 @@ import (
 // and on masters with appendfsync always. The pool must start real Redis servers. Nothing else
 // should run during the measurement.
 func MeasureDisk(ctx context.Context, r Run) ([]figures.DiskCost, error) {
-	const times, repeats = 25, 5
+	const times = 25
 	costs := []figures.DiskCost{{Masters: r.Scheme.Masters, Callers: 1}, {Masters: r.Scheme.Masters, Callers: 16}}
 	for _, durable := range []bool{false, true} {
 		r.Scenario.Durable = durable
 		err := measure(ctx, r, agent.Config{Direct: true}, func(_ *backend, c *agent.Client) error {
 			for i, cost := range costs {
-				var perSecond []float64
-				for range 1 + repeats {
-					_, total, err := c.Benchmark(times, cost.Callers, times*measuredLease)
-					if err != nil {
-						return err
-					}
-					perSecond = append(perSecond, float64(cost.Callers*times)/total.Seconds())
+				sample, err := sampleThroughput(c, cost.Callers, times, times*measuredLease)
+				if err != nil {
+					return err
 				}
-				// Discard the first sample, which includes connection setup.
-				if sample := figures.SampleOf(perSecond[1:]); durable {
+				if durable {
 					costs[i].Fsync = sample
 				} else {
 					costs[i].Memory = sample

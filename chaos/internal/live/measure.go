@@ -67,24 +67,34 @@ func MeasureLatency(ctx context.Context, r Run, m *figures.Measures) error {
 // release with 16 concurrent callers. It skips lock programs. Nothing else should run during the
 // measurement.
 func MeasureThroughput(ctx context.Context, r Run, m *figures.Measures) error {
-	const callers, times, repeats = 16, 15, 5
+	const callers, times = 16, 15
 	if r.Scheme.Program != "" {
 		// A lock program serves a single caller, and starting one per caller would measure process
 		// overhead instead.
 		return nil
 	}
 	return measure(ctx, r, agent.Config{Direct: true}, func(_ *backend, c *agent.Client) error {
-		var perSecond []float64
-		for range 1 + repeats {
-			_, total, err := c.Benchmark(times, callers, callers*times*c.TTL)
-			if err != nil {
-				return err
-			}
-			perSecond = append(perSecond, callers*times/total.Seconds())
+		sample, err := sampleThroughput(c, callers, times, callers*times*c.TTL)
+		if err == nil {
+			m.PairsPerS = sample
 		}
-		m.PairsPerS = figures.SampleOf(perSecond[1:]) // the first sample includes connection setup
-		return nil
+		return err
 	})
+}
+
+// sampleThroughput measures several times how many locks per second c acquires and releases, if
+// each of its callers takes a lock the given number of times. The timeout is for one sample.
+func sampleThroughput(c *agent.Client, callers, times int, timeout time.Duration) (figures.Sample, error) {
+	const repeats = 5
+	var perSecond []float64
+	for range 1 + repeats {
+		_, total, err := c.Benchmark(times, callers, timeout)
+		if err != nil {
+			return figures.Sample{}, err
+		}
+		perSecond = append(perSecond, float64(callers*times)/total.Seconds())
+	}
+	return figures.SampleOf(perSecond[1:]), nil // the first sample includes connection setup
 }
 
 // MeasureDown measures how many acquisition attempts succeed with zero, one, two and three servers
