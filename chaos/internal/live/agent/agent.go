@@ -148,6 +148,19 @@ func (c *Client) send(r request) (reply, error) {
 	return c.receive(r)
 }
 
+// sendWithFault applies fault to each link to a master, sends r without waiting for its reply, and
+// returns the links.
+func (c *Client) sendWithFault(r request, fault func(*proxy.Proxy)) ([]*proxy.Proxy, error) {
+	links := slices.Collect(maps.Values(c.links))
+	for _, link := range links {
+		fault(link)
+	}
+	if err := c.process.Requests.Encode(r); err != nil {
+		return nil, c.withStderr(err)
+	}
+	return links, nil
+}
+
 func (c *Client) receive(r request) (reply, error) {
 	ctx, cancel := context.WithTimeout(c.ctx, r.Timeout+replyTimeout<<c.Doublings)
 	defer cancel()

@@ -2,8 +2,6 @@ package agent
 
 import (
 	"fmt"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
@@ -27,18 +25,15 @@ func (c *Client) stopProgram(r request, at chaos.Point) error {
 	default:
 		return masters.Unsupported("the harness cannot pause a lock program at breakpoint %s", at)
 	}
-	links := slices.Collect(maps.Values(c.links))
-	for _, link := range links {
-		link.Hold(direction)
-	}
-	if err := c.process.Requests.Encode(r); err != nil {
-		return c.withStderr(err)
+	links, err := c.sendWithFault(r, func(link *proxy.Proxy) { link.Hold(direction) })
+	if err != nil {
+		return err
 	}
 	if err := c.awaitHeld(links, direction, r, reached); err != nil {
 		return err
 	}
 	c.waiting, c.held = r.Do, true
-	_, err := c.Stop()
+	_, err = c.Stop()
 	return err
 }
 

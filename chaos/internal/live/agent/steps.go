@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -30,12 +29,9 @@ var actionOf = map[chaos.Call]action{
 // as a single round trip.
 func (c *Client) Interrupt(call chaos.Call, roundTrips int) (held bool, grant *chaos.Grant, err error) {
 	r := request{Do: actionOf[call]}
-	links := slices.Collect(maps.Values(c.links))
-	for _, link := range links {
-		link.Hold(proxy.Requests)
-	}
-	if err := c.process.Requests.Encode(r); err != nil {
-		return false, nil, c.withStderr(err)
+	links, err := c.sendWithFault(r, func(link *proxy.Proxy) { link.Hold(proxy.Requests) })
+	if err != nil {
+		return false, nil, err
 	}
 	served := map[*proxy.Proxy]int{} // round trips delivered per link
 	for done, parallel := 0, true; ; {
@@ -66,12 +62,9 @@ func (c *Client) Interrupt(call chaos.Call, roundTrips int) (held bool, grant *c
 // ReleaseLate implements [chaos.SteppedClient].
 func (c *Client) ReleaseLate(delay time.Duration) (delayed bool, err error) {
 	r := request{Do: doRelease}
-	links := slices.Collect(maps.Values(c.links))
-	for _, link := range links {
-		link.Delay(proxy.Requests, delay)
-	}
-	if err := c.process.Requests.Encode(r); err != nil {
-		return false, c.withStderr(err)
+	links, err := c.sendWithFault(r, func(link *proxy.Proxy) { link.Delay(proxy.Requests, delay) })
+	if err != nil {
+		return false, err
 	}
 	waiting, _, err := c.awaitRequests(links, r, false)
 	for _, link := range links {
