@@ -93,13 +93,18 @@ func proveStep(ctx context.Context, client *redis.Client, d time.Duration, step 
 	return s, nil
 }
 
-// checkStep returns an error unless the clock was stepped by d between the two readings. It
-// subtracts the time elapsed on the harness's monotonic clock, so the only uncertainty comes from
-// the readings' round trips.
+// stepSince returns how far the clock was stepped between the reading before and r. It subtracts the
+// time elapsed on the harness's monotonic clock, so the uncertainty comes only from the readings'
+// round trips and from clockTolerance.
+func (r reading) stepSince(before reading) (moved, uncertainty time.Duration) {
+	passed := r.middle().Sub(before.middle())
+	return r.wall.Sub(before.wall) - passed, (before.roundTrip()+r.roundTrip())/2 + clockTolerance
+}
+
+// checkStep returns an error unless the clock was stepped by d between the two readings.
 func checkStep(before, after reading, d time.Duration) (ClockStep, error) {
-	passed := after.middle().Sub(before.middle())
-	s := ClockStep{Before: before.wall, After: after.wall, Moved: after.wall.Sub(before.wall) - passed}
-	uncertainty := (before.roundTrip()+after.roundTrip())/2 + clockTolerance
+	moved, uncertainty := after.stepSince(before)
+	s := ClockStep{Before: before.wall, After: after.wall, Moved: moved}
 	switch {
 	case (s.Moved - d).Abs() > uncertainty:
 		return s, NoEffect("the clock should have moved by %v, but moved by %v", d, s.Moved)

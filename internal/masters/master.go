@@ -324,8 +324,7 @@ func (m *Master) proveStepsUndone(ctx context.Context) error {
 	}
 	m.clockBaseline = nil
 	return awaitClock(ctx, m.client, func(after reading) error {
-		off := after.wall.Sub(before.wall) - after.middle().Sub(before.middle())
-		if off.Abs() > (before.roundTrip()+after.roundTrip())/2+clockTolerance {
+		if off, uncertainty := after.stepSince(*before); off.Abs() > uncertainty {
 			return fmt.Errorf("the clock is off by %v", off)
 		}
 		return nil
