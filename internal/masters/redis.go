@@ -170,10 +170,13 @@ func (s *redisServer) awaitReady(ctx context.Context) error {
 
 // withLog appends the tail of the server's log to err.
 func (s *redisServer) withLog(err error) error {
-	const last = 5
-	lines := strings.Split(strings.TrimSpace(s.Process.Log()), "\n")
-	tail := strings.Join(lines[max(0, len(lines)-last):], "\n\t")
-	return fmt.Errorf("%s: %w; last lines of its log:\n\t%s", s.group.runner, err, tail)
+	return fmt.Errorf("%s: %w; last lines of its log:\n%s", s.group.runner, err, LogTail(s.Process.Log(), 5))
+}
+
+// LogTail returns the last n lines of a server's log, each indented by a tab.
+func LogTail(log string, n int) string {
+	lines := strings.Split(strings.TrimSpace(log), "\n")
+	return "\t" + strings.Join(lines[max(0, len(lines)-n):], "\n\t")
 }
 
 func (s *redisServer) Kill(ctx context.Context) error {

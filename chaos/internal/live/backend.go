@@ -223,9 +223,7 @@ func (b *backend) logs() string {
 	var all strings.Builder
 	for _, m := range b.masters {
 		if log := strings.TrimSpace(m.Log()); log != "" {
-			lines := strings.Split(log, "\n")
-			tail := strings.Join(lines[max(0, len(lines)-last):], "\n\t")
-			fmt.Fprintf(&all, "Last lines of master %s's log:\n\t%s\n", m.Name(), tail)
+			fmt.Fprintf(&all, "Last lines of master %s's log:\n%s\n", m.Name(), masters.LogTail(log, last))
 		}
 	}
 	return all.String()
