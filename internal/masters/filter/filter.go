@@ -15,12 +15,13 @@ package filter
 import (
 	"bufio"
 	"context"
-	"errors"
 	"io"
 	"net"
 	"strconv"
 	"sync"
 	"time"
+
+	"github.com/quorumlock/quorumlock/internal/masters/proxy"
 )
 
 // Config identifies a master and the part of its keyspace that belongs to the run.
@@ -58,7 +59,7 @@ func Open(ctx context.Context, c Config) (*Filter, error) {
 	if f.listener, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
 		return nil, err
 	}
-	f.running.Go(f.acceptAll)
+	f.running.Go(func() { proxy.AcceptAll(f.listener.Accept, f.accept) })
 	return f, nil
 }
 
@@ -75,20 +76,6 @@ func (f *Filter) Close() error {
 
 func (f *Filter) dial(ctx context.Context) (net.Conn, error) {
 	return (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", f.config.Addr)
-}
-
-func (f *Filter) acceptAll() {
-	for {
-		client, err := f.listener.Accept()
-		switch {
-		case err == nil:
-			f.accept(client)
-		case errors.Is(err, net.ErrClosed):
-			return
-		default: // for example, too many open files
-			time.Sleep(10 * time.Millisecond)
-		}
-	}
 }
 
 func (f *Filter) accept(client net.Conn) {

@@ -31,14 +31,14 @@ func (l *link) isResult(reply []byte) bool {
 	return reply[0] != isError && !controlCommand.Match(l.lastRequest)
 }
 
-// acceptAll accepts and relays connections until the listener is closed. It retries after temporary
-// errors, such as running out of file descriptors.
-func (p *Proxy) acceptAll() {
+// AcceptAll passes each connection from a listener's accept method to handle, until the listener is
+// closed. It retries after temporary errors, such as running out of file descriptors.
+func AcceptAll[C net.Conn](accept func() (C, error), handle func(C)) {
 	for {
-		conn, err := p.listener.AcceptTCP()
+		conn, err := accept()
 		switch {
 		case err == nil:
-			p.accept(conn)
+			handle(conn)
 		case errors.Is(err, net.ErrClosed):
 			return
 		default:

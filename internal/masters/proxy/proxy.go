@@ -106,7 +106,7 @@ func Listen(addr, target string) (*Proxy, error) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &Proxy{target: target, listener: l.(*net.TCPListener), ctx: ctx, cancel: cancel, links: map[*link]struct{}{}}
-	p.running.Go(p.acceptAll)
+	p.running.Go(func() { AcceptAll(p.listener.AcceptTCP, p.accept) })
 	return p, nil
 }
 
