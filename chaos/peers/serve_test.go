@@ -20,6 +20,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/peers/locks"
 	"github.com/quorumlock/quorumlock/chaos/peers/servers"
 	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
 )
 
 // "peers serve" runs one server of etcd, PostgreSQL or ZooKeeper for the harness. If that server stops
@@ -107,20 +108,8 @@ func TestRunFailsIfZooKeeperExitsWithStatusZero(t *testing.T) {
 // startMockZooKeeper returns the address of a server that always replies that it is the leader.
 func startMockZooKeeper(t *testing.T) string {
 	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	t.Cleanup(func() { listener.Close() })
-
-	go func() {
-		for {
-			conn, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			io.CopyN(io.Discard, conn, int64(len("mntr"))) // ZooKeeper's status command
-			io.WriteString(conn, "zk_server_state\tleader\n")
-			conn.Close()
-		}
-	}()
-	return listener.Addr().String()
+	return testnet.Serve(t, func(conn net.Conn) {
+		io.CopyN(io.Discard, conn, int64(len("mntr"))) // ZooKeeper's status command
+		io.WriteString(conn, "zk_server_state\tleader\n")
+	})
 }

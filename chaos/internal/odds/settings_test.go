@@ -22,6 +22,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
@@ -114,20 +115,7 @@ func TestOnlyAClientFromNewStartsWhileRedisIsDown(t *testing.T) {
 // startBrokenServer returns the address of a server that closes every connection at once.
 func startBrokenServer(t *testing.T) string {
 	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	t.Cleanup(func() { listener.Close() })
-
-	go func() {
-		for {
-			conn, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			conn.Close()
-		}
-	}()
-	return listener.Addr().String()
+	return testnet.Serve(t, func(net.Conn) {})
 }
 
 // advisedOption matches an option such as redlock.WithTTL(30*time.Second).

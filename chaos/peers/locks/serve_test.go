@@ -7,25 +7,14 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
 )
 
 // startBrokenServer returns the address of a server that closes every connection immediately.
 func startBrokenServer(t *testing.T) string {
 	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	t.Cleanup(func() { listener.Close() })
-
-	go func() {
-		for {
-			conn, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			conn.Close()
-		}
-	}()
-	return listener.Addr().String()
+	return testnet.Serve(t, func(net.Conn) {})
 }
 
 // A nil pointer inside the returned interface would make a lock that failed to open look usable.

@@ -14,6 +14,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/masters"
 	"github.com/quorumlock/quorumlock/internal/masters/proxy"
 	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
 )
 
 // startClient starts a client process that needs no masters, and closes it after the test.
@@ -78,21 +79,7 @@ func TestStepClockMovesTheClientsWallClock(t *testing.T) {
 // startGreeter returns the address of a server that sends "hello" and closes the connection.
 func startGreeter(t *testing.T) string {
 	t.Helper()
-	server, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	t.Cleanup(func() { server.Close() })
-
-	go func() {
-		for {
-			conn, err := server.Accept()
-			if err != nil {
-				return
-			}
-			io.WriteString(conn, "hello")
-			conn.Close()
-		}
-	}()
-	return server.Addr().String()
+	return testnet.Serve(t, func(conn net.Conn) { io.WriteString(conn, "hello") })
 }
 
 // readGreeting connects to addr, and returns everything that the server sends.
