@@ -38,7 +38,7 @@ func (w *watch) auditor(master int) sim.Auditor {
 			}
 			a.slot = slotOf(r, reply)
 			a.done = reply.Err == nil && reply.Status == transport.Done
-			if a.slot >= max(w.trial.search.kind.slots, 1) {
+			if a.slot >= w.trial.search.slotCount() {
 				a.forbid(true, exclusion, "uses a slot that the lock does not have")
 				return
 			}

@@ -76,7 +76,7 @@ func (h *hold) checkValidity(remaining time.Duration) {
 	if remaining > left {
 		t.violated(validity, "a holder considers its lock valid for %v, but a quorum granted only %v", remaining, left)
 	}
-	if h.Slot() >= max(t.search.kind.slots, 1) {
+	if h.Slot() >= t.search.slotCount() {
 		t.violated(exclusion, "the lock has no slot %d", h.Slot())
 	}
 	if !t.search.exclusive {

@@ -35,7 +35,7 @@ const maxSlots = 4
 func (w *watch) peek(master int, name string) (k keys) {
 	m := w.env.Masters[master].(sim.Peeker)
 	now := m.Wall().Truncate(time.Millisecond)
-	for slot := range max(w.trial.search.kind.slots, 1) {
+	for slot := range w.trial.search.slotCount() {
 		key := transport.SlotKey(name, slot)
 		value, life := m.Peek(key)
 		readers, shared := transport.ParseReaders(value)

@@ -43,6 +43,9 @@ type search struct {
 
 func (s *search) hasWaiters() bool { return s.kind.slots > 0 }
 
+// slotCount returns the number of the lock's slots. A search without waiters has no kind, and one slot.
+func (s *search) slotCount() int { return max(s.kind.slots, 1) }
+
 const ttl = sim.TTL
 
 // searches returns every search, including those with waiters. Their masters show no sign of a data
