@@ -102,10 +102,6 @@ func exampleMasters(r Row) string {
 
 // flagValue formats d as a flag value, rounded up to a whole millisecond.
 func flagValue(d time.Duration) string {
-	for _, u := range []unit{{"h", time.Hour}, {"m", time.Minute}, {"s", time.Second}} {
-		if d%u.length == 0 {
-			return fmt.Sprintf("%d%s", d/u.length, u.name)
-		}
-	}
-	return fmt.Sprintf("%dms", (d+time.Millisecond-1)/time.Millisecond)
+	n, name := inLargestUnit(d, "h", "m", "s", "ms")
+	return fmt.Sprintf("%d%s", n, name)
 }

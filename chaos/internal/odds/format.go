@@ -112,3 +112,14 @@ func (w Wait) String() string { return roughly(w.Median) }
 func roughly(d time.Duration) string {
 	return Duration(seconds(rounded(d.Seconds(), 2)).Round(time.Microsecond))
 }
+
+// inLargestUnit returns d as a whole number of the largest unit that divides it, and the given name of
+// that unit. If no unit divides d, it rounds d up to a whole millisecond.
+func inLargestUnit(d time.Duration, hour, minute, second, millisecond string) (n int64, name string) {
+	for _, u := range []unit{{hour, time.Hour}, {minute, time.Minute}, {second, time.Second}} {
+		if d%u.length == 0 {
+			return int64(d / u.length), u.name
+		}
+	}
+	return (d + time.Millisecond - 1).Milliseconds(), millisecond
+}

@@ -112,10 +112,6 @@ func (n Numbers) repetition() string {
 
 // option returns the Go expression for the named redlock option with argument d.
 func option(name string, d time.Duration) string {
-	for _, u := range []unit{{"Hour", time.Hour}, {"Minute", time.Minute}, {"Second", time.Second}} {
-		if d%u.length == 0 {
-			return fmt.Sprintf("redlock.%s(%d*time.%s)", name, d/u.length, u.name)
-		}
-	}
-	return fmt.Sprintf("redlock.%s(%d*time.Millisecond)", name, (d+time.Millisecond-1)/time.Millisecond)
+	n, constant := inLargestUnit(d, "Hour", "Minute", "Second", "Millisecond")
+	return fmt.Sprintf("redlock.%s(%d*time.%s)", name, n, constant)
 }
