@@ -48,7 +48,7 @@ func saveReport(ctx context.Context, w io.Writer, path string, r report.Results,
 	if err := report.SaveHTML(path, r, stories, nil); err != nil {
 		return err
 	}
-	if os.Getenv(playgroundVar) == "0" || ctx.Err() != nil {
+	if r.Meta.Short || os.Getenv(playgroundVar) == "0" || ctx.Err() != nil {
 		return nil
 	}
 	fmt.Fprintf(w, "You can open %s now.\n", path)

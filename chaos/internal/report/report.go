@@ -54,6 +54,7 @@ type Meta struct {
 	Started   time.Time `json:"started"`
 	DurationS float64   `json:"duration_s"`        // seconds
 	Partial   string    `json:"partial,omitempty"` // why the run is incomplete; "" if complete
+	Short     bool      `json:"short,omitempty"`   // the run had only the cells of [Cites], and measured no lock
 }
 
 // A world is an environment in which cells are tested.

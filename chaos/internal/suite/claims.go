@@ -22,9 +22,9 @@ import (
 const DefaultPauses = 1500 * time.Millisecond
 
 // measureClaims takes the measurements that are needed only to evaluate Kleppmann's and antirez's
-// claims. A partial run, or one with external locks, measures only pauses, and only on request.
+// claims. A short or partial run, or one with external locks, measures only pauses, on request.
 func (sel selection) measureClaims(ctx context.Context, w io.Writer, pool *masters.Pool, results *report.Results) error {
-	complete := sel.partial() == "" && len(sel.external) == 0
+	complete := sel.partial() == "" && len(sel.external) == 0 && !sel.short()
 	if complete {
 		results.Disk = sel.measureDisk(ctx, w, pool)
 	}

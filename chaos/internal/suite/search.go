@@ -106,10 +106,18 @@ func (s Search) Run(ctx context.Context, w io.Writer, cells []sim.Cell, record *
 	return nil
 }
 
+// worldOf returns the world in which the report lists c.
+func worldOf(c sim.Cell) string {
+	if c.Fault.Progress {
+		return report.Progress
+	}
+	return report.Sim
+}
+
 // cellOf converts the result of searching one simulated cell into a report cell.
 func cellOf(c sim.Cell, f sim.Finding) report.Cell {
 	cell := report.Cell{
-		World:       report.Sim,
+		World:       worldOf(c),
 		Scheme:      c.Scheme.Name,
 		Fault:       c.Fault.Name,
 		Guard:       c.Guard,
@@ -126,9 +134,6 @@ func cellOf(c sim.Cell, f sim.Finding) report.Cell {
 			cmdline.Setting("SCHEME", c.Scheme.Name),
 			cmdline.Setting("FAULT", c.Fault.Name),
 			cmdline.Setting("GUARD", string(c.Guard))),
-	}
-	if c.Fault.Progress {
-		cell.World = report.Progress
 	}
 	if f.Stall != "" {
 		cell.Others = "a client " + string(f.Stall)
