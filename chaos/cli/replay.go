@@ -5,7 +5,6 @@ package cli
 import (
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -19,11 +18,11 @@ import (
 	"github.com/quorumlock/quorumlock/internal/manual"
 )
 
-// replayFlags selects a simulated run by plan, by cell in a results file, or by cell and seed. A
-// cell is a combination of lock, fault and guard.
+// replayFlags selects a simulated run by cell in a results file, or by cell and seed. A cell is a
+// combination of lock, fault and guard.
 type replayFlags struct {
-	plan, from, scheme, fault, guard string
-	seed                             uint64
+	from, scheme, fault, guard string
+	seed                       uint64
 }
 
 func replayCommand() *cobra.Command {
@@ -54,8 +53,7 @@ a failover starts; 30s by default), lag= (of replication), wait= (WAIT's timeout
   chaos replay --scheme redlock --fault client-pause --guard no-guard --seed 15`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			r.plan = strings.Join(args, "")
-			scheme, plan, err := r.find()
+			scheme, plan, err := r.find(args)
 			if err != nil {
 				return err
 			}
@@ -65,7 +63,7 @@ a failover starts; 30s by default), lag= (of replication), wait= (WAIT's timeout
 			if note := tokenless.Note(scheme.Name, plan.Guard); note != "" {
 				fmt.Fprintln(cmd.OutOrStdout(), note)
 			}
-			if r.plan == "" && r.from == "" {
+			if len(args) == 0 && r.from == "" {
 				return nil
 			}
 			if nearby := sim.NearbyBreak(scheme, plan); nearby != nil {
@@ -84,19 +82,22 @@ a failover starts; 30s by default), lag= (of replication), wait= (WAIT's timeout
 	return cmd
 }
 
-// find returns the scheme and plan of the selected run.
-func (r replayFlags) find() (scheme chaos.Scheme, plan sim.Plan, err error) {
-	if r.plan != "" {
+// find returns the scheme and plan of the run that the flags or a plan in args select.
+func (r replayFlags) find(args []string) (scheme chaos.Scheme, plan sim.Plan, err error) {
+	if len(args) > 0 {
 		if r.from != "" || r.scheme != "" || r.fault != "" || r.guard != "" {
 			return scheme, plan, errors.New("replay takes either a plan or flags, not both")
 		}
-		return playground.Parse(r.plan)
+		return playground.Parse(args[0])
+	}
+	if r.scheme == "" || r.fault == "" || r.guard == "" {
+		return scheme, plan, errors.New("replay needs a plan, or all of --scheme, --fault and --guard")
 	}
 	scheme, err1 := schemes.ByName(r.scheme)
 	fault, err2 := sim.FaultByName(r.fault)
 	guard, err3 := chaos.GuardByName(r.guard)
 	if err := errors.Join(err1, err2, err3); err != nil {
-		return scheme, plan, fmt.Errorf("replay needs a plan, or --scheme, --fault and --guard: %w", err)
+		return scheme, plan, err
 	}
 	if r.from == "" {
 		plan = sim.Cell{Scheme: scheme, Fault: fault, Guard: guard}.Draw(r.seed)

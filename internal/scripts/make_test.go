@@ -26,21 +26,33 @@ func TestMakePassesEachValueAsOneArgument(t *testing.T) {
 		"search": "SCHEME FAULT GUARD WORKLOAD SCHEDULES TIME SEED SHARD",
 		"soak":   "MINUTES NODES SCHEME GUARD CLIENTS SEED",
 	}
-	out := t.TempDir()
-	printArguments := "#!/bin/sh\nprintf '%s\\n' \"$@\""
-	require.NoError(t, os.WriteFile(filepath.Join(out, "chaos"), []byte(printArguments), 0o755))
 	t.Setenv("REDLOCK_REDIS_IMAGE", "unused") // keeps make soak from building an image
 
 	for target, variables := range variablesByTarget {
 		for variable := range strings.FieldsSeq(variables) {
 			t.Run(target+"/"+variable, func(t *testing.T) {
-				arguments := runMake(t, "--assume-old=chaos-program", "--assume-old=peers-program",
-					target, "OUT="+out, variable+"="+value)
-
-				assert.Contains(t, strings.Split(arguments, "\n"), value)
+				assert.Contains(t, harnessArguments(t, target, variable+"="+value), value)
 			})
 		}
 	}
+}
+
+func TestMakePassesAnEmptyPlanOn(t *testing.T) {
+	assert.Equal(t, []string{"replay", ""}, harnessArguments(t, "replay", "PLAN= "))
+	assert.Contains(t, harnessArguments(t, "play", "PLAN="), "")
+	assert.NotContains(t, harnessArguments(t, "play"), "")
+}
+
+func TestMakeChaosRunsAllOnlyIfAnArgumentAsksForIt(t *testing.T) {
+	t.Setenv("ALL", "1") // another program's variable
+
+	for _, value := range []string{"1", "yes", "true"} {
+		assert.Contains(t, harnessArguments(t, "chaos", "ALL="+value), "--all", value)
+	}
+	for _, value := range []string{"", "0", "no", "false", "False", "off"} {
+		assert.NotContains(t, harnessArguments(t, "chaos", "ALL="+value), "--all", value)
+	}
+	assert.NotContains(t, harnessArguments(t, "chaos"), "--all")
 }
 
 func TestMakeHelpDescribesEachTarget(t *testing.T) {
@@ -99,6 +111,16 @@ func TestMakeLetsGoRecordTheCommitIfGitReadsTheClone(t *testing.T) {
 	out := runRecipe(t, "go env GOFLAGS")
 
 	assert.NotContains(t, out, "-buildvcs")
+}
+
+// harnessArguments runs make with args, and returns the arguments that it passes to the harness.
+func harnessArguments(t *testing.T, args ...string) []string {
+	t.Helper()
+	out := t.TempDir()
+	printArguments := "#!/bin/sh\nprintf '%s\\n' \"$@\""
+	require.NoError(t, os.WriteFile(filepath.Join(out, "chaos"), []byte(printArguments), 0o755))
+	printed := runMake(t, append(args, "--assume-old=chaos-program", "--assume-old=peers-program", "OUT="+out)...)
+	return strings.Split(strings.TrimSuffix(printed, "\n"), "\n")
 }
 
 // runRecipe runs a shell command as the recipe of a new target in the Makefile, and returns its output.

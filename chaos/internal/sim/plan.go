@@ -119,8 +119,12 @@ func (p Plan) FaultCount() int {
 // ParsePlan parses a plan in the format produced by [Plan.String].
 func ParsePlan(text string) (Plan, error) {
 	words := strings.Fields(text)
-	if len(words) < 6 {
-		return Plan{}, fmt.Errorf("plan %q: expected SCHEME[/MASTERS] FAULT GUARD WORKLOAD CLIENTSxROUNDS[xWORK] SEED, followed by any faults", text)
+	const form = "expected SCHEME[/MASTERS] FAULT GUARD WORKLOAD CLIENTSxROUNDS[xWORK] SEED, followed by any faults"
+	switch {
+	case len(words) == 0:
+		return Plan{}, fmt.Errorf("the plan is empty: %s", form)
+	case len(words) < 6:
+		return Plan{}, fmt.Errorf("plan %q is incomplete: %s", text, form)
 	}
 	scheme, masters, counted := strings.Cut(words[0], "/")
 	p := Plan{Scheme: stored.Scheme(scheme), Fault: stored.Fault(words[1])}
