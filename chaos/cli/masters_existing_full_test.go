@@ -13,7 +13,7 @@ import (
 func TestFullRunTouchesOnlyItsOwnKeys(t *testing.T) {
 	o := startOwner(t)
 
-	o.run(t, "run", "--schedules", "0") // skip the search, which uses no master
+	o.run(t, "run", "--all", "--schedules", "0") // skip the search, which uses no master
 }
 
 func TestFullSoakTouchesOnlyItsOwnKeys(t *testing.T) {

@@ -42,8 +42,8 @@ func saveResults(folder string, r report.Results, stories []report.Story) error 
 
 // saveReport writes the HTML report to path, then compiles the playground, which takes a minute the
 // first time, and rewrites the report to include it. The build uses every core, so it must not run
-// concurrently with a scenario. The playground is left out if playgroundVar is 0, ctx is done or
-// the build fails, none of which is an error.
+// concurrently with a scenario. The playground is left out if the run was short, playgroundVar is 0,
+// ctx is done or the build fails, none of which is an error.
 func saveReport(ctx context.Context, w io.Writer, path string, r report.Results, stories []report.Story) error {
 	if err := report.SaveHTML(path, r, stories, nil); err != nil {
 		return err

@@ -114,7 +114,8 @@ func TestConcludeEndsWithTheTableAndPrintsFormulasOnlyForNumbers(t *testing.T) {
 			lines := strings.Split(after, "\n")
 			lastScreen := strings.Join(lines[max(len(lines)-screenLines, 0):], "\n")
 			assertContainsAll(t, lastScreen,
-				table.String(), "Is an update lost?", "make properties", filepath.Join(flags.out, pageFile))
+				table.String(), "Is an update lost?", filepath.Join(flags.out, pageFile))
+			assert.Contains(t, after, "make properties")
 			assert.Equal(t, 1, strings.Count(printed.String(), table.String()), "copies of the table in:\n%s", &printed)
 
 			for _, text := range []string{"FORMULAS", record.Table.Grid().Title} {
@@ -126,6 +127,28 @@ func TestConcludeEndsWithTheTableAndPrintsFormulasOnlyForNumbers(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestConcludeEndsAShortRunWithItsReportAndWhatAllAdds(t *testing.T) {
+	t.Setenv(playgroundVar, "") // enables the playground, which TestMain has turned off
+	t.Setenv("PATH", "")        // a compilation would begin, and fail
+	other := heldCell
+	other.Fault = "delayed-write"
+	record := recordOf(heldCell, other)
+	record.Meta.Partial, record.Meta.Short = "", true
+	var table, printed strings.Builder
+	require.NoError(t, record.Terminal(&table))
+	out := t.TempDir()
+
+	err := conclude(t.Context(), &printed, record, len(record.Cells), runFlags{out: out}, nil)
+
+	require.NoError(t, err)
+	_, last, _ := strings.Cut(printed.String(), table.String())
+	assert.Regexp(t, `^Results: .*report\.html\nmake .*chaos ALL=1 adds .*\n$`, last)
+	assert.NotContains(t, printed.String(), "Compiling")
+	saved, err := report.Load(filepath.Join(out, resultsFile))
+	require.NoError(t, err)
+	assert.True(t, saved.Meta.Short)
 }
 
 // Outside a checkout, the command calls this program, so the test needs no make.

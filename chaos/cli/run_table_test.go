@@ -17,7 +17,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// A complete run starts with the scenarios of its summary table. It prints that table, and writes an interim
+// A run with --all starts with the scenarios of its summary table. It prints that table, and writes an interim
 // HTML page for the user to read while the other scenarios run.
 func TestRunShowsTheTableFirstAndKeepsItAfterAnInterrupt(t *testing.T) {
 	out := t.TempDir()
@@ -49,7 +49,7 @@ func TestRunShowsTheTableFirstAndKeepsItAfterAnInterrupt(t *testing.T) {
 		return printed.Write(p)
 	})
 
-	flags := runFlags{nodes: "embedded", out: out, Options: suite.Options{Schedules: 1, Jobs: 5}}
+	flags := runFlags{nodes: "embedded", out: out, Options: suite.Options{All: true, Schedules: 1, Jobs: 5}}
 	err := runSuite(ctx, snapshotAndInterrupt, flags)
 	require.ErrorIs(t, err, context.Canceled)
 

@@ -18,7 +18,7 @@ const Module = "github.com/quorumlock/quorumlock"
 
 // Suggest returns a command that runs subcommand from the current folder. The command invokes make
 // inside a checkout and this program elsewhere. With a LOCK setting, it invokes make only in the
-// checkout's root. Each setting must be a result of [Setting].
+// checkout's root. Each setting must be [All] or a result of [Setting].
 func Suggest(subcommand string, settings ...string) string {
 	root, inCheckout := Checkout()
 	hasLock := slices.ContainsFunc(settings, func(s string) bool { return strings.HasPrefix(s, "LOCK=") })
@@ -31,7 +31,9 @@ func Suggest(subcommand string, settings ...string) string {
 		if name != "PLAN" {
 			words = append(words, "--"+strings.ReplaceAll(strings.ToLower(name), "_", "-"))
 		}
-		words = append(words, value)
+		if s != All {
+			words = append(words, value)
+		}
 	}
 	return strings.Join(words, " ")
 }
@@ -52,6 +54,9 @@ func withMake(root, target string, settings []string) string {
 	}
 	return strings.Join(words, " ")
 }
+
+// All is the setting that asks for more than a short run. Its flag takes no value.
+const All = "ALL=1"
 
 // Setting formats a make variable assignment. The corresponding flag has the same name in
 // lowercase.

@@ -7,19 +7,14 @@ import (
 	"io"
 
 	"github.com/quorumlock/quorumlock/chaos/internal/live"
-	"github.com/quorumlock/quorumlock/chaos/internal/odds"
 	"github.com/quorumlock/quorumlock/chaos/internal/report"
 	"github.com/quorumlock/quorumlock/internal/masters"
 )
 
-// addFigures adds the figures that are reported only when all scenarios run: the odds table and
-// the cost of each lock.
+// addFigures adds the cost of each lock, which is reported only when all scenarios run.
 func (sel selection) addFigures(ctx context.Context, w io.Writer, pool *masters.Pool, results *report.Results, down live.Measurement) (err error) {
 	if err := sel.useDefaults(); err != nil {
 		return err
-	}
-	if sel.hasTable() {
-		results.Table = new(odds.Compute(sel.Numbers))
 	}
 	runs, err := sel.measuredRuns(pool)
 	if err != nil {

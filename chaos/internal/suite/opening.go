@@ -67,11 +67,15 @@ func (s *Suite) runOpening(ctx context.Context, w io.Writer) error {
 	return nil
 }
 
-// showsTable reports whether the run begins with the overview table. Only a complete run of the
-// built-in locks does, unless it prints events, which must stay in order.
-func (sel selection) showsTable() bool {
-	return sel.ShowTable != nil && sel.partial() == "" && len(sel.external) == 0 && !sel.printsEvents()
+// narrates reports whether the run prints the timeline of the clock jump above the overview table.
+// Only a complete run of the built-in locks does, unless it prints events, which must stay in order.
+func (sel selection) narrates() bool {
+	return sel.partial() == "" && len(sel.external) == 0 && !sel.printsEvents()
 }
+
+// showsTable reports whether the run begins with the overview table. A short run ends almost as soon
+// as that table would appear, because its masters can age for the restart scenarios during the search.
+func (sel selection) showsTable() bool { return sel.ShowTable != nil && sel.narrates() && !sel.short() }
 
 // runOverview executes the runs for the overview table, prints the timeline of its clock jump, and
 // passes the runs to ShowTable, along with the metadata in record.

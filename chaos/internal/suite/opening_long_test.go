@@ -103,7 +103,7 @@ func TestPlayShowsTheTableFirstAndKeepsTheOrderOfTheCells(t *testing.T) {
 		shown = r
 		return errCannotShow
 	}
-	s, err := Choose(ctx, io.Discard, Options{Schedules: 1, Jobs: 5, ShowTable: saveTableAndFail})
+	s, err := Choose(ctx, io.Discard, Options{All: true, Schedules: 1, Jobs: 5, ShowTable: saveTableAndFail})
 	require.NoError(t, err)
 	s.pool = pool
 	// To save time, keep only the pause scenario without a guard. Two of its locks are in the table.

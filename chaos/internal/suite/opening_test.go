@@ -24,9 +24,10 @@ func TestOnlyACompleteRunShowsTheTableFirst(t *testing.T) {
 		name    string
 		options Options
 	}{
-		{name: "no search", options: Options{Schedules: 0}},
+		{name: "short", options: Options{Schedules: 1}},
+		{name: "no search", options: Options{All: true, Schedules: 0}},
 		{name: "one lock", options: Options{Schedules: 1, Scheme: "redlock"}},
-		{name: "verbose", options: Options{Schedules: 1, Verbose: true}},
+		{name: "verbose", options: Options{All: true, Schedules: 1, Verbose: true}},
 		{name: "a lock program", options: Options{Schedules: 1, Locks: []string{"mine=true"}}},
 	}
 	for _, tt := range tests {
@@ -101,7 +102,7 @@ func TestOverviewTellsTheClockJumpOnlyFromTheTablesBrokenRun(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			var out strings.Builder
 			var aboveTable string
-			s, err := Choose(t.Context(), io.Discard, Options{Schedules: 1, ShowTable: func(Record) error {
+			s, err := Choose(t.Context(), io.Discard, Options{All: true, Schedules: 1, ShowTable: func(Record) error {
 				aboveTable = out.String()
 				return nil
 			}})

@@ -31,6 +31,7 @@ type Search struct {
 	Time                           time.Duration // 0 for no limit
 
 	brief bool   // see sim.Budget
+	short bool   // only the cells that the report cites
 	step  string // see selection.stepPrefix; "" unless the search is a step of a suite
 }
 
@@ -43,6 +44,9 @@ func (s Search) Cells() ([]sim.Cell, error) {
 	// An empty workload means that one is chosen at random for each schedule.
 	workloads, err4 := choose([]chaos.Workload{""}, s.Workload, chaos.WorkloadByName)
 	cells := slices.DeleteFunc(sim.Cells(locks, faults, guards, workloads[0]), func(c sim.Cell) bool {
+		if s.short {
+			return !report.Cites(worldOf(c), c.Fault.Name, c.Scheme.Name, c.Guard)
+		}
 		testsClaimK6 := c.Scheme.Name == "redlock-published" && c.Fault.Name == "client-pause" && c.Guard == chaos.GuardReadsWrites
 		return s.Guard == "" && tokenless.Defeats(c.Scheme.Name, c.Guard) && !testsClaimK6
 	})

@@ -56,6 +56,8 @@ func TestCellsLeaveOutGuardsThatHaveNothingToShow(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
+			tt.sel.All = true
+
 			runs, err := tt.sel.cells()
 
 			require.NoError(t, err)

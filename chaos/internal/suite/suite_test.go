@@ -67,8 +67,8 @@ func TestProgressNamesTheStepAndCountsOnlyStepsThatRun(t *testing.T) {
 	for scenario, want := range map[string]string{"": "step 1 of 4: busy\n", "gc-pause": "step 1 of 1: busy\n"} {
 		synctest.Test(t, func(t *testing.T) {
 			var out strings.Builder
-			sel := selection{Options: Options{Scenario: scenario, Schedules: 1, ShowTable: func(Record) error { return nil }}}
-			sel.step = 1
+			options := Options{All: true, Scenario: scenario, Schedules: 1, ShowTable: func(Record) error { return nil }}
+			sel := selection{Options: options, step: 1}
 
 			stop := sel.startProgress(&out, func(time.Duration) string { return "busy" })
 			time.Sleep(15 * time.Second)
