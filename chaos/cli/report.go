@@ -18,6 +18,8 @@ func reportCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "report RESULTS.JSON",
 		Short: "Print RESULTS.md or a documentation page from a results.json, or write the HTML report",
+		Long: `Print RESULTS.md or a documentation page from a results.json, or write the HTML report.
+RESULTS.md, --matrix and --claims need the results of chaos run --all.`,
 		Example: `  chaos report out/results.json > RESULTS.md
   chaos report out/results.json --matrix > docs/results/tables.md
   chaos report out/results.json --claims > docs/results/claims.md
@@ -37,7 +39,11 @@ func reportCommand() *cobra.Command {
 			warnIfIncomplete(cmd.ErrOrStderr(), args[0], r.Shards)
 			if html == "" && r.Meta.Partial != "" {
 				return fmt.Errorf("%s is not from a complete run (%s). The page needs a complete run of %s",
-					args[0], r.Meta.Partial, cmdline.Suggest("run"))
+					args[0], r.Meta.Partial, cmdline.Suggest("run", cmdline.All))
+			}
+			if html == "" && !tables && r.Meta.Short {
+				return fmt.Errorf("%s is from a short run, which lacks results for this page. Run this first: %s",
+					args[0], cmdline.Suggest("run", cmdline.All))
 			}
 			if err := addComparison(&r, filepath.Dir(args[0])); err != nil {
 				return err

@@ -51,6 +51,12 @@ func (a recommendation) String() string { return sentences(a.Case, a.Advice) }
 // replaces the recommendation about data.
 func (r Results) recommendations() (all []recommendation) {
 	if r.lockAloneFails() {
+		const oneDatabase = "If all the data is in one database,"
+		all = append(all, recommendation{
+			Case:   oneDatabase,
+			Advice: "you need no Redis. A conditional update or the database's own lock is simpler.",
+			brief:  oneDatabase + " use its own lock. You need no Redis.",
+		})
 		const canWait = "If the work can wait for a repair or failover, or safely run without the lock,"
 		all = append(all, recommendation{
 			Case: canWait,

@@ -26,6 +26,7 @@ type answerStatement struct {
 }
 
 var answerStatements = []answerStatement{
+	{phrase: "need no Redis", unguarded: []string{"gc-pause"}},
 	{phrase: "Redis is enough", unguarded: []string{"gc-pause"}},
 	{phrase: "corrupt data", unguarded: []string{"gc-pause"}, fenced: []string{"gc-pause"}, advisesFencing: true},
 	{phrase: "use Redlock", unguarded: []string{"server-down"}},
@@ -196,7 +197,7 @@ func TestOverviewMentionsOptimisticLockingOnlyIfItWasTested(t *testing.T) {
 }
 
 func TestAnswerNamesCorruptionThatTheTableDoesNotShow(t *testing.T) {
-	const adviceOnFencing = 2 // follows the advice on one Redis and on Redlock
+	const adviceOnFencing = 3 // follows the advice on one Redis and on Redlock
 	tests := []struct {
 		name string
 		cell Cell
@@ -286,7 +287,7 @@ func TestREADMEHasTheTableAndTheGoldenSentences(t *testing.T) {
 
 			got := match[1]
 			require.Equal(t, onlyTableRows(want), onlyTableRows(got),
-				"to update the tables in %s, run make chaos PEERS=all, make chaos and make results", path)
+				"to update the tables in %s, run make chaos PEERS=all, make chaos ALL=1 and make results", path)
 			if golden.Updating() {
 				require.NoError(t, os.WriteFile(path, []byte(strings.Replace(text, got, want, 1)), 0o644))
 				return

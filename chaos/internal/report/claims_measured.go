@@ -15,7 +15,7 @@ import (
 func (r Results) judgePauses(c *claim) {
 	const (
 		minSample = 10 * time.Minute
-		longerRun = "make chaos PAUSES=10m"
+		longerRun = "make chaos PAUSES=10m" // even a short run then measures pauses
 	)
 	if len(r.Pauses) != 2 {
 		c.Ruling = untried
@@ -73,7 +73,7 @@ func (r Results) judgeDisk(c *claim) {
 	if len(r.Disk) == 0 {
 		c.Ruling = untried
 		c.Finding = "This run did not measure masters that write to disk."
-		c.Command = "make chaos NODES=process"
+		c.Command = runAll + " NODES=process"
 		return
 	}
 	c.Table = [][]string{{"comparison", "in memory", "on disk", "speedup"}}
@@ -127,7 +127,7 @@ func (r Results) judgeDisk(c *claim) {
 		c.Finding += " Waiting for a CPU may have hidden the cost of the disk."
 	}
 	if c.Ruling == unsettled {
-		c.Command = "make chaos NODES=process"
+		c.Command = runAll + " NODES=process"
 	}
 	c.Method = sentences(`"Far more" is taken to mean at least twice as many.`,
 		"All servers share one machine and its temporary folder, so your CPUs and disk will give different ratios.",
@@ -161,7 +161,7 @@ func (r Results) compareOneAndFive(c *claim) {
 	}
 	one, five := r.measuresOf(oneMaster), r.measuresOf(fiveMasters)
 	if len(one.Latency) == 0 || len(five.Latency) == 0 {
-		c.Command = "make chaos"
+		c.Command = runAll
 		return
 	}
 	c.Table = [][]string{

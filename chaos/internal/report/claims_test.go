@@ -523,8 +523,8 @@ func TestCompareOneAndFivePrefersTheComparisonAndNeedsBothSizes(t *testing.T) {
 	}{
 		"only this run":     {own: both(1, 2), want: "acquire 1.00 ± 0.00 ms 2.00"},
 		"also a comparison": {own: both(1, 2), compared: both(3, 4), want: "acquire 3.00 ± 0.00 ms 4.00"},
-		"only one master":   {own: both(1, 2)[:1], want: "make chaos"},
-		"only five masters": {own: both(1, 2)[1:], want: "make chaos"},
+		"only one master":   {own: both(1, 2)[:1], want: "make chaos ALL=1"},
+		"only five masters": {own: both(1, 2)[1:], want: "make chaos ALL=1"},
 	}
 	for name, tt := range tests {
 		var c claim
@@ -546,6 +546,22 @@ func TestDisputeSaysWhichRunsUsedMiniredis(t *testing.T) {
 	r.Cells[0].Nodes = embeddedKind
 
 	assert.Contains(t, r.dispute().Basis, r.Cells[0].Fault)
+}
+
+func TestShortRunLeavesOnlyTheMeasuredClaimsUntried(t *testing.T) {
+	r := listedRun()
+	r.Meta.Short = true
+	commands := map[string]string{}
+
+	for _, q := range r.dispute().Questions {
+		for _, c := range q.Claims() {
+			if c.Ruling == untried {
+				commands[c.ID] = c.Command
+			}
+		}
+	}
+
+	assert.Equal(t, map[string]string{"A12": "make chaos ALL=1 NODES=process", "A13": "make chaos PAUSES=10m"}, commands)
 }
 
 // eachTrial calls visit for every trial of every claim.

@@ -215,6 +215,10 @@ func (r Results) limits() []string {
 		"The verdict \"holds\" means that this run found no failure, which is not a proof. A break is definite, and its command reproduces it.",
 		fmt.Sprintf("The run took %.0f s on one machine with %s.", r.Meta.DurationS, plural(r.Meta.CPUs, "CPU")),
 	}
+	if r.Meta.Short {
+		limits = append(limits, "This short run had only what the table, the advice and the claims rest on, and measured "+
+			"no speed. For all locks, scenarios and measurements, run "+runAll+".")
+	}
 	if n := live.tested(); n > 0 {
 		where := fmt.Sprintf("%s masters (%s).", r.Meta.Nodes, r.Meta.Redis)
 		if r.usedMiniredis() {

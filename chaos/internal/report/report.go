@@ -25,7 +25,7 @@ type Results struct {
 	Run        *Run               `json:"run,omitempty"`
 	Locks      []Lock             `json:"locks,omitempty"` // external locks only
 	Cells      []Cell             `json:"cells"`
-	Table      *odds.Table        `json:"table,omitempty"` // odds for the run's numbers; nil if partial
+	Table      *odds.Table        `json:"table,omitempty"` // odds; nil if partial, or short without numbers
 	BreakRates []BreakRate        `json:"odds,omitempty"`
 	Measures   []figures.Measures `json:"measures,omitempty"` // one per scheme
 	Pauses     []figures.Pauses   `json:"pauses,omitempty"`   // in an idle process, then in a busy one
@@ -161,6 +161,7 @@ func (r *Results) Add(other Results) {
 		}
 	}
 	r.Shards = append(r.Shards, other.Shards...)
+	r.Meta.Short = r.Meta.Short || other.Meta.Short
 	r.Meta.DurationS = max(r.Meta.DurationS, other.Meta.DurationS)
 }
 

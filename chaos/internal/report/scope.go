@@ -12,6 +12,9 @@ import (
 
 const notTried = "not tried"
 
+// runAll is the command for a run that is not short.
+const runAll = "make chaos ALL=1"
+
 // partial reports whether the run was restricted, was interrupted, or was only a search. The report
 // for such a run lists what ran and gives no advice.
 func (r Results) partial() bool {

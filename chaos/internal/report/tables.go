@@ -43,9 +43,9 @@ func (r Results) Matrix(w io.Writer) error {
 		sentences(matrixAbout, textIf(slices.Contains(g.schemes, flawedLock), flawedLockAbout)), availabilityOmitted,
 		r.markdownWithLegend(table), g.comparePublished(), breakAbout)
 	d.section(true, "## The locks", bullets(locks))
-	d.paragraphs(fmt.Sprintf("`make results` wrote this page from the run of %s (commit %s). After `make chaos`, `out/chaos report out/results.json --tables` "+
-		"prints the results of all locks and scenarios.",
-		r.Meta.Started.UTC().Format(time.DateOnly), r.Meta.Commit))
+	d.paragraphs(fmt.Sprintf("`make results` wrote this page from the run of %s (commit %s). After `%s`, "+
+		"`out/chaos report out/results.json --tables` prints the results of all locks and scenarios.",
+		r.Meta.Started.UTC().Format(time.DateOnly), r.Meta.Commit, runAll))
 	return d.writeTo(w)
 }
 
@@ -101,7 +101,7 @@ func (r Results) Tables(w io.Writer) error {
 	r = r.escaped(escapeMarkdown)
 	var d document
 	d.section(true, "# The full tables",
-		"These are the complete results of one run of `make chaos`. [RESULTS.md](../../RESULTS.md) has the short answer.",
+		"These are the complete results of one run. [RESULTS.md](../../RESULTS.md) has the short answer.",
 		r.caveats(), bullets(r.scope()))
 	r.addTables(&d)
 	return d.writeTo(w)
@@ -111,7 +111,7 @@ func (r Results) Tables(w io.Writer) error {
 func (r Results) addTables(d *document) {
 	live, sim := r.grid(Live), r.grid(Sim)
 	several := r.multiHolderMarkdown()
-	d.section(!r.partial(), "## Evidence for the advice", markdown(r.adviceTable()), r.noGuardHelps())
+	d.section(!r.partial() && (r.Table != nil || !r.Meta.Short), "## Evidence for the advice", markdown(r.adviceTable()), r.noGuardHelps())
 	if t := r.Table; t != nil {
 		d.section(true, "## The odds for this run's settings", t.Settings(),
 			"These figures come from formulas: see [measuring.md](../design/measuring.md#the-odds).",
@@ -147,7 +147,7 @@ func (r Results) costs() []string {
 	if r.Comparison != nil && len(r.Comparison.Measures) > 0 {
 		return []string{"The comparison of systems has [the time to acquire](comparison.md#what-does-a-lock-cost), and " +
 			"[the grants while servers are down](comparison.md#who-gets-a-lock-while-servers-are-down).\n" +
-			"`make chaos` reports both for more locks in report.html."}
+			"`" + runAll + "` reports both for more locks in report.html."}
 	}
 	return []string{
 		costAbout, r.fsyncNote(), markdown(r.costTable()),

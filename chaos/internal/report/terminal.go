@@ -74,7 +74,7 @@ func (r Results) expectations() string {
 	return "Every run" + textIf(r.count(chaos.Inconclusive) > 0, " with a result") + soFar + " ended as the harness predicted."
 }
 
-// lines formats both overview tables for a terminal, with the remark between them. To fit the screen,
+// lines formats both overview tables for a terminal, with the remark above them. To fit the screen,
 // each pair of columns shares a heading.
 func (t overviewTable) lines(remark string) []string {
 	const labelWidth, questionWidth = 41, 59
@@ -90,8 +90,8 @@ func (t overviewTable) lines(remark string) []string {
 	if t.rowHeld(pauseInAcquire) { // above the table, because the screen below it is full
 		lines = append(append(lines, ""), paragraph(elapsedTimeCheck)...)
 	}
-	if t.Restart.Text != "" {
-		lines = append(append(lines, ""), paragraph(t.Restart.Text)...)
+	if text := sentences(t.Restart.Text, remark); text != "" {
+		lines = append(append(lines, ""), paragraph(text)...)
 	}
 	lines = append(lines, "", head, line(servers))
 	for _, row := range t.Rows {
@@ -103,7 +103,7 @@ func (t overviewTable) lines(remark string) []string {
 	if t.Tokens.Result != "" {
 		lines = append(append(lines, ""), paragraph(sentences(t.Tokens.Result, t.Tokens.Text))...)
 	}
-	lines = append(append(lines, paragraph(remark)...), "")
+	lines = append(lines, "")
 	for _, row := range t.questionTexts() {
 		lines = append(lines, fmt.Sprintf("%-*s %-10s %s", questionWidth, row[0], row[1], row[2]))
 	}

@@ -68,7 +68,7 @@ func (c Cell) secondary() bool {
 //   - The writes and cas guards run a tenth as many if the same plans must already hold under a
 //     weaker guard.
 //   - Progress cells (see [ProgressFaults]) run a fifth as many, because their schedules cost more.
-//   - A brief search, as used by a complete make chaos, runs a tenth as many for secondary cells
+//   - A brief search, as used by make chaos without SCHEME, runs a tenth as many for secondary cells
 //     and a fiftieth for progress cells.
 //
 // A cell that is expected to break runs up to a hundred times as many, and stops soon after finding

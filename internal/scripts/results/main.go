@@ -16,6 +16,7 @@ func main() {
 	out := os.Getenv("OUT")
 	chaos, run, comparison := out+"/chaos", out+"/results.json", out+"/comparison/results.json"
 
+	// This command refuses a short or partial run, so it must come first.
 	write("docs/results/tables.md", output(chaos, "report", run, "--matrix"))
 	write("docs/results/timeline.svg", output(chaos, "report", run, "--picture"))
 	write("docs/results/timeline-fencing.svg", fencedPicture(out))
@@ -41,7 +42,7 @@ func fencedPicture(out string) string {
 	picture, err := os.ReadFile(filepath.Join(out, "timeline-fencing.svg"))
 	if err != nil {
 		log.Fatalf("%v\nThe picture needs a run in which fencing refused redlock's write in gc-pause. "+
-			"Run this first: make chaos", err)
+			"Run this first: make chaos ALL=1", err)
 	}
 	return string(picture)
 }
