@@ -32,16 +32,13 @@ type search struct {
 	onlyLostUpdates bool // a wrong token is not enough
 }
 
-// searches has the search for each scenario of the overview.
-var searches = map[string]search{
-	"gc-pause":                   {faults: []string{"client-pause"}},
-	"gc-pause-before-write-of-2": {faults: []string{"client-pause"}},
-	"delayed-write":              {faults: []string{"late-write"}},
-	"pause-in-acquire":           {faults: []string{"client-pause", "late-packets"}, filter: noHolderPauses},
-	"clock-jump":                 {faults: []string{"master-clock-forward", "master-clock-back"}},
-	"crash-no-persistence":       {faults: []string{"master-amnesia"}},
-	"failover-after-wrong-clock": {faults: []string{"lost-memory-and-clock"}},
-	overview.ServerDown:          {faults: []string{"master-hang", "master-restart"}},
+// searchFor returns the search for a scenario of the overview.
+func searchFor(scenario string) search {
+	s := search{faults: overview.Faults(scenario)}
+	if scenario == "pause-in-acquire" {
+		s.filter = noHolderPauses
+	}
+	return s
 }
 
 // These are numbers of seeds per fault.
@@ -70,7 +67,7 @@ func TestSearchAgreesWithEveryCell(t *testing.T) {
 // assertSearchAgrees checks that the search corrupts the data if and only if the scenario does.
 func assertSearchAgrees(t *testing.T, scenario, lock string, guard chaos.Guard) {
 	t.Helper()
-	s := searches[scenario]
+	s := searchFor(scenario)
 	if scriptCorrupts(t, scenario, lock, guard) {
 		s.onlyLostUpdates = true
 		plan := s.findCorruption(t, lock, guard, seedsToRefute)
@@ -117,7 +114,7 @@ func TestSearchLosesAnUpdateWithBareTokens(t *testing.T) {
 
 // The restart row is safe only because of the delay: the same search breaks the published algorithm.
 func TestSearchLosesAnUpdateAtARestartWithThePublishedAlgorithm(t *testing.T) {
-	restart := searches[overview.EmptyRestart]
+	restart := searchFor(overview.EmptyRestart)
 	restart.onlyLostUpdates = true
 
 	assert.NotEmpty(t, restart.findCorruption(t, "redlock-published", chaos.NoGuard, seedsToRefute))

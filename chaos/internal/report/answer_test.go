@@ -197,7 +197,7 @@ func TestOverviewMentionsOptimisticLockingOnlyIfItWasTested(t *testing.T) {
 }
 
 func TestAnswerNamesCorruptionThatTheTableDoesNotShow(t *testing.T) {
-	const adviceOnFencing = 3 // follows the advice on one Redis and on Redlock
+	const adviceOnFencing = 3 // follows the advice on one database, one Redis and Redlock
 	tests := []struct {
 		name string
 		cell Cell

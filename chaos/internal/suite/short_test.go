@@ -3,6 +3,7 @@
 package suite
 
 import (
+	"fmt"
 	"io"
 	"strings"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/internal/odds"
+	"github.com/quorumlock/quorumlock/chaos/internal/overview"
 	"github.com/quorumlock/quorumlock/chaos/internal/report"
 	"github.com/quorumlock/quorumlock/chaos/internal/sim"
 )
@@ -61,6 +63,25 @@ func TestShortRunGivesTheSameTableAdviceAndRulingsAsAll(t *testing.T) {
 
 				assert.Equal(t, want.String(), got.String())
 			})
+		}
+	}
+}
+
+// The table says "safe" after one timing, so no text would change if its search were missing.
+func TestShortRunSearchesEachCellOfTheTable(t *testing.T) {
+	cells, err := Search{short: true}.Cells()
+	require.NoError(t, err)
+	var searched []string
+	for _, c := range cells {
+		searched = append(searched, fmt.Sprint(c.Fault.Name, c.Scheme.Name, c.Guard))
+	}
+
+	for _, scenario := range overview.Scenarios() {
+		require.NotEmpty(t, overview.Faults(scenario), scenario)
+		for _, fault := range overview.Faults(scenario) {
+			for _, column := range overview.Columns() {
+				assert.Contains(t, searched, fmt.Sprint(fault, column.Scheme, column.Guard))
+			}
 		}
 	}
 }
