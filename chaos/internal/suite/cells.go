@@ -128,9 +128,10 @@ func (sel selection) startOrder(runs []live.Run) []int {
 	var long, others []int
 	for first := range stride {
 		for i := first; i < len(runs); i += stride {
-			// A client waits [chaos.MaxWait] leases for a lock that never expires. Start such runs
-			// first so that they do not finish last.
-			if stride > 1 && runs[i].Scheme.NoLease {
+			// A client waits [chaos.MaxWait] leases for a lock that never expires, and a run that needs
+			// old masters waits for new ones to age if another run has used up the old ones. Start such
+			// runs first so that they do not finish last.
+			if r := runs[i]; stride > 1 && (r.Scheme.NoLease || r.Scenario.MinUptime(r.Scheme) > 0) {
 				long = append(long, i)
 			} else {
 				others = append(others, i)

@@ -5,6 +5,7 @@ package suite
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -84,6 +85,19 @@ func TestShortRunSearchesEachCellOfTheTable(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestShortRunStartsWithTheRunsThatNeedOldMasters(t *testing.T) {
+	var sel selection
+	runs, err := sel.cells()
+	require.NoError(t, err)
+
+	var needsOld []bool
+	for _, i := range sel.startOrder(runs) {
+		needsOld = append(needsOld, runs[i].Scenario.MinUptime(runs[i].Scheme) > 0)
+	}
+
+	assert.Equal(t, []bool{true, false}, slices.Compact(needsOld))
 }
 
 func TestChooseShortensOnlyARunThatSelectsNothing(t *testing.T) {
