@@ -114,5 +114,6 @@ func (r replayFlags) find(args []string) (scheme chaos.Scheme, plan sim.Plan, er
 	}
 	search := cmdline.Suggest("search", cmdline.Setting("SCHEME", scheme.Name), cmdline.Setting("FAULT", fault.Name),
 		cmdline.Setting("GUARD", string(guard)))
-	return scheme, plan, fmt.Errorf("%s has no run in which this lock breaks. To search for one, run: %s", r.from, search)
+	return scheme, plan, fmt.Errorf("%s has no run in which this lock breaks. To search for one, run: %s",
+		r.from, search)
 }

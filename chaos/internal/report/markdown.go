@@ -38,9 +38,10 @@ func (r Results) addShortAnswer(d *document) {
 	d.section(len(right) > 0, "## Who was right?", disputeAbout, bullets(right),
 		"[claims.md](docs/results/claims.md) has the result for each of their claims.")
 	d.section(true, "## With and without fencing", propertiesAbout)
-	d.paragraphs(fmt.Sprintf("`make results` wrote this page from one run of `"+runAll+"`, on %s with %s. A run that finds no failure is not a proof. "+
+	d.paragraphs(fmt.Sprintf("`make results` wrote this page from one run of `%s`, on %s with %s. "+
+		"A run that finds no failure is not a proof. "+
 		"[tables.md](docs/results/tables.md) shows which fault breaks which lock, and [`make odds`](docs/guide/odds.md) shows how often.",
-		r.Meta.Started.UTC().Format(time.DateOnly), r.Meta.Redis))
+		runAll, r.Meta.Started.UTC().Format(time.DateOnly), r.Meta.Redis))
 }
 
 // overviewMarkdown returns the conclusion, both overview tables and the advice. "make results"

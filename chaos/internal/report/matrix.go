@@ -216,8 +216,8 @@ func (r Results) limits() []string {
 		fmt.Sprintf("The run took %.0f s on one machine with %s.", r.Meta.DurationS, plural(r.Meta.CPUs, "CPU")),
 	}
 	if r.Meta.Short {
-		limits = append(limits, "This short run had only what the table, the advice and the claims rest on, and measured "+
-			"no speed. For all locks, scenarios and measurements, run "+runAll+".")
+		limits = append(limits, "This short run had only what the table, the advice and the claims rest on, "+
+			"and measured no speed. For all locks, scenarios and measurements, run "+runAll+".")
 	}
 	if n := live.tested(); n > 0 {
 		where := fmt.Sprintf("%s masters (%s).", r.Meta.Nodes, r.Meta.Redis)

@@ -111,7 +111,8 @@ func (r Results) Tables(w io.Writer) error {
 func (r Results) addTables(d *document) {
 	live, sim := r.grid(Live), r.grid(Sim)
 	several := r.multiHolderMarkdown()
-	d.section(!r.partial() && (r.Table != nil || !r.Meta.Short), "## Evidence for the advice", markdown(r.adviceTable()), r.noGuardHelps())
+	hasEvidence := !r.partial() && (r.Table != nil || !r.Meta.Short)
+	d.section(hasEvidence, "## Evidence for the advice", markdown(r.adviceTable()), r.noGuardHelps())
 	if t := r.Table; t != nil {
 		d.section(true, "## The odds for this run's settings", t.Settings(),
 			"These figures come from formulas: see [measuring.md](../design/measuring.md#the-odds).",
