@@ -86,7 +86,7 @@ func TestHelpBeginsWithTheUsualNames(t *testing.T) {
 			name:       "flags of run",
 			subcommand: "run",
 			row:        flagRow,
-			wantFirst:  []string{"scenario", "scheme", "guard", "lock", "nodes"},
+			wantFirst:  []string{"all", "scenario", "scheme", "guard", "lock", "nodes"},
 		},
 		{name: "flags of odds", subcommand: "odds", row: flagRow, wantFirst: []string{"preset", "data", "go-on"}},
 	}
