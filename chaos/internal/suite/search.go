@@ -31,6 +31,7 @@ type Search struct {
 	Time                           time.Duration // 0 for no limit
 
 	brief bool   // see sim.Budget
+	short bool   // only the cells that the report cites
 	step  string // see selection.stepPrefix; "" unless the search is a step of a suite
 }
 
@@ -43,6 +44,9 @@ func (s Search) Cells() ([]sim.Cell, error) {
 	// An empty workload means that one is chosen at random for each schedule.
 	workloads, err4 := choose([]chaos.Workload{""}, s.Workload, chaos.WorkloadByName)
 	cells := slices.DeleteFunc(sim.Cells(locks, faults, guards, workloads[0]), func(c sim.Cell) bool {
+		if s.short {
+			return !report.Cites(worldOf(c), c.Fault.Name, c.Scheme.Name, c.Guard)
+		}
 		testsClaimK6 := c.Scheme.Name == "redlock-published" && c.Fault.Name == "client-pause" && c.Guard == chaos.GuardReadsWrites
 		return s.Guard == "" && tokenless.Defeats(c.Scheme.Name, c.Guard) && !testsClaimK6
 	})
@@ -106,10 +110,18 @@ func (s Search) Run(ctx context.Context, w io.Writer, cells []sim.Cell, record *
 	return nil
 }
 
+// worldOf returns the world in which the report lists c.
+func worldOf(c sim.Cell) string {
+	if c.Fault.Progress {
+		return report.Progress
+	}
+	return report.Sim
+}
+
 // cellOf converts the result of searching one simulated cell into a report cell.
 func cellOf(c sim.Cell, f sim.Finding) report.Cell {
 	cell := report.Cell{
-		World:       report.Sim,
+		World:       worldOf(c),
 		Scheme:      c.Scheme.Name,
 		Fault:       c.Fault.Name,
 		Guard:       c.Guard,
@@ -126,9 +138,6 @@ func cellOf(c sim.Cell, f sim.Finding) report.Cell {
 			cmdline.Setting("SCHEME", c.Scheme.Name),
 			cmdline.Setting("FAULT", c.Fault.Name),
 			cmdline.Setting("GUARD", string(c.Guard))),
-	}
-	if c.Fault.Progress {
-		cell.World = report.Progress
 	}
 	if f.Stall != "" {
 		cell.Others = "a client " + string(f.Stall)
