@@ -362,12 +362,6 @@ func TestReportsDiscloseEmbeddedMastersBeforeTheAnswer(t *testing.T) {
 	}
 }
 
-// answeredRun returns a run, and its stories, whose report has the whole overview and every
-// sentence of the answer.
-func answeredRun() (Results, []Story) {
-	return overviewRun(), []Story{{Key: pictured, Events: unfencedPause()}}
-}
-
 // withoutCell returns a copy of r that lacks cell i.
 func withoutCell(r Results, i int) Results {
 	r.Cells = slices.Delete(slices.Clone(r.Cells), i, i+1)

@@ -13,7 +13,7 @@ import (
 )
 
 // These tests cover the report on other libraries' locks. Most use comparisonRun, whose made-up results
-// are listed in comparisonRows.
+// are listed in package runs.
 
 // In minority-down, redsync breaks although a correct Redlock holds, so that break counts as a bug. The
 // other scenarios are grouped by which locks they broke.

@@ -11,9 +11,6 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/overview"
-	"github.com/quorumlock/quorumlock/chaos/internal/scenarios"
-	"github.com/quorumlock/quorumlock/chaos/internal/schemes"
-	"github.com/quorumlock/quorumlock/chaos/internal/sim"
 )
 
 // The overview is the pair of tables in the README. The Rows of the first say whether each scenario
@@ -308,29 +305,6 @@ func TestOverviewCellsLinkToTheRunThatTheirColumnNames(t *testing.T) {
 			assert.Equal(t, columns[i].Guard, cell.Key.Guard, "%s, %s", row.Scenario, columns[i].Label())
 		}
 	}
-}
-
-// overviewRun simulates the scenarios of the table and its conclusion, as a complete run.
-func overviewRun() Results {
-	r, _ := smallestRun()
-	r.Cells = nil
-	for _, scenario := range scenarios.All() {
-		if !overview.Has(scenario.Name, fiveMasters, chaos.NoGuard) && scenario.Name != minorityDown {
-			continue
-		}
-		for _, name := range []string{plainLock, publishedLock, oneMaster, fiveMasters} {
-			scheme, _ := schemes.ByName(name) // these names are built in
-			for _, guard := range scenario.Guards(name) {
-				_, v, _ := sim.Play(scenario, scheme, guard, nil) // an error makes v inconclusive
-				r.Cells = append(r.Cells, Cell{
-					World: Live, Fault: scenario.Name, Scheme: name, Guard: guard, Workload: string(scenario.Load()),
-					Runs: 1, Overlaps: v.Overlaps, Corruptions: v.Corruptions,
-					Verdict: v.Outcome, Expected: scenario.Expect[name][guard],
-				})
-			}
-		}
-	}
-	return r
 }
 
 // allRows returns the rows of both overview tables.

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/internal/report/internal/histories"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -22,14 +23,14 @@ var pictured = Key{World: Live, Scheme: fiveMasters, Fault: "gc-pause", Guard: c
 func TestPictureIsWellFormed(t *testing.T) {
 	var svg bytes.Buffer
 
-	err := Picture(&svg, []Story{{Key: pictured, Events: unfencedPause()}})
+	err := Picture(&svg, []Story{{Key: pictured, Events: histories.UnfencedPause()}})
 
 	require.NoError(t, err)
 	assert.NoError(t, xml.Unmarshal(svg.Bytes(), new(struct{})))
 }
 
 func TestPictureRefusesARunWithoutALostUpdate(t *testing.T) {
-	err := Picture(io.Discard, []Story{{Key: pictured, Events: fencedPause()}})
+	err := Picture(io.Discard, []Story{{Key: pictured, Events: histories.FencedPause()}})
 
 	assert.Error(t, err, "the picture would claim a lost update")
 }
@@ -42,7 +43,7 @@ func TestPictureFindsItsRunAmongSimilarOnes(t *testing.T) {
 		{Key: Key{World: Live, Scheme: "redlock/3", Fault: "gc-pause", Guard: chaos.NoGuard}},
 		{Key: Key{World: Live, Scheme: fiveMasters, Fault: "gc-pause/file", Guard: chaos.NoGuard}},
 		{Key: Key{World: Live, Scheme: fiveMasters, Fault: "gc-pause", Guard: chaos.GuardWrites}},
-		{Key: pictured, Events: unfencedPause()},
+		{Key: pictured, Events: histories.UnfencedPause()},
 	}
 
 	assert.NoError(t, Picture(io.Discard, stories))
@@ -67,7 +68,7 @@ func fencedPicture(t *testing.T, stories []Story) string {
 
 func TestSaveFencedPictureExplainsTheRefusalWithShortTokens(t *testing.T) {
 	const realisticToken = 1796042077114000 // a Unix time in microseconds
-	h := fencedPause()
+	h := histories.FencedPause()
 	for i, e := range h {
 		h[i].Text = "" // the picture must not need it
 		if e.Token != 0 {
@@ -101,7 +102,7 @@ func TestSaveFencedPictureBlamesTheLargestTokenThatTheResourceHadAccepted(t *tes
 
 func TestSaveFencedPictureRemovesTheOldFileIfTheRunDoesNotShowFencing(t *testing.T) {
 	withRefusal := func(change func(*chaos.Event)) []Story {
-		h := fencedPause()
+		h := histories.FencedPause()
 		change(&h[slices.IndexFunc(h, func(e chaos.Event) bool { return e.Kind == chaos.Refused })])
 		return fencedStory(h)
 	}
@@ -110,13 +111,13 @@ func TestSaveFencedPictureRemovesTheOldFileIfTheRunDoesNotShowFencing(t *testing
 		stories []Story
 	}{
 		{name: "no run"},
-		{name: "another guard", stories: []Story{{Key: pictured, Events: fencedPause()}}},
-		{name: "no refusal", stories: fencedStory(unfencedPause())},
+		{name: "another guard", stories: []Story{{Key: pictured, Events: histories.FencedPause()}}},
+		{name: "no refusal", stories: fencedStory(histories.UnfencedPause())},
 		{name: "a refused read", stories: withRefusal(func(e *chaos.Event) { e.Op = chaos.Read })},
 		{name: "the token is not smaller", stories: withRefusal(func(e *chaos.Event) { e.Token++ })},
 		{
 			name:    "a lost update after the refusal",
-			stories: fencedStory(append(fencedPause(), chaos.Event{Actor: "1", Kind: chaos.Wrote, Lost: true})),
+			stories: fencedStory(append(histories.FencedPause(), chaos.Event{Actor: "1", Kind: chaos.Wrote, Lost: true})),
 		},
 	}
 	for _, tt := range tests {

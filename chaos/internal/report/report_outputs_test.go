@@ -16,6 +16,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/check/figures"
+	"github.com/quorumlock/quorumlock/chaos/internal/report/internal/histories"
 	"github.com/quorumlock/quorumlock/chaos/internal/scenarios"
 	"github.com/quorumlock/quorumlock/chaos/internal/schemes"
 	"github.com/quorumlock/quorumlock/chaos/internal/sim"
@@ -299,8 +300,8 @@ func TestNeedsReturnsTheWeakestSufficientGuard(t *testing.T) {
 }
 
 func TestStoryFaultsIncludeTheirProof(t *testing.T) {
-	story := Story{Events: clockJump()}
-	const proof = "TIME was 1796042077.114, and is 1796042082.115" // the master's clock, as clockJump records it
+	story := Story{Events: histories.ClockJump()}
+	const proof = "TIME was 1796042077.114, and is 1796042082.115" // the master's clock, as histories.ClockJump records it
 
 	faults := story.Faults()
 

@@ -8,9 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/chaos/internal/scenarios"
-	"github.com/quorumlock/quorumlock/chaos/internal/schemes"
-	"github.com/quorumlock/quorumlock/chaos/internal/sim"
+	"github.com/quorumlock/quorumlock/chaos/internal/report/internal/histories"
 )
 
 // labelsOf returns the text of a timeline's labels with the given classes, or of all its labels.
@@ -25,22 +23,6 @@ func labelsOf(l timeline, classes ...string) (texts []string) {
 		}
 	}
 	return texts
-}
-
-// simulatedHistory runs a scenario in virtual time. It removes the text of the events, because a
-// drawing must not depend on it.
-func simulatedHistory(t *testing.T, scenarioName, schemeName string, guard chaos.Guard) chaos.History {
-	t.Helper()
-	scenario, err := scenarios.ByName(scenarioName)
-	require.NoError(t, err)
-	scheme, err := schemes.ByName(schemeName)
-	require.NoError(t, err)
-	history, _, err := sim.Play(scenario, scheme, guard, nil)
-	require.NoError(t, err, "history:\n%v", history)
-	for i := range history {
-		history[i].Text = ""
-	}
-	return history
 }
 
 func TestTimelineLabelsWhatDecidesARun(t *testing.T) {
@@ -70,7 +52,7 @@ func TestTimelineLabelsWhatDecidesARun(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.scenario, func(t *testing.T) {
-			history := simulatedHistory(t, tt.scenario, "redlock", chaos.GuardReadsWrites)
+			history := histories.Simulated(t, tt.scenario, "redlock", chaos.GuardReadsWrites)
 
 			picture := newTimeline(history, chaos.GuardReadsWrites)
 
@@ -98,7 +80,7 @@ func TestTimelineExplainsARefusalWithTheTokenThatTheGuardCompared(t *testing.T) 
 }
 
 func TestTimelineDrawsADelayedWriteFromItsSendingToItsArrival(t *testing.T) {
-	history := simulatedHistory(t, "delayed-write", "redlock", chaos.NoGuard)
+	history := histories.Simulated(t, "delayed-write", "redlock", chaos.NoGuard)
 
 	rows := newTimeline(history, chaos.NoGuard).Rows
 

@@ -2,7 +2,6 @@ package report
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -14,33 +13,15 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/check"
 	"github.com/quorumlock/quorumlock/chaos/internal/play"
-	"github.com/quorumlock/quorumlock/chaos/internal/scenarios"
+	"github.com/quorumlock/quorumlock/chaos/internal/report/internal/histories"
 	"github.com/quorumlock/quorumlock/chaos/internal/sim"
 )
 
-// picturedScenarios returns the address of each scenario with its expected locks.
-func picturedScenarios() (addresses []string) {
-	for _, scenario := range scenarios.All() {
-		addresses = append(addresses, fmt.Sprintf("#play=%s,redlock,writes", scenario.Name))
-		for _, lock := range slices.Sorted(maps.Keys(scenario.Expect)) {
-			addresses = append(addresses, fmt.Sprintf("#play=%s,%s,no-guard", scenario.Name, lock))
-		}
-	}
-	return addresses
-}
-
-func historyOf(r *play.Run) (h chaos.History) {
-	for _, e := range r.Events {
-		h = append(h, e.Event)
-	}
-	return h
-}
-
 func TestTimelineAgreesWithTheEventsOfEveryScenario(t *testing.T) {
-	for _, address := range picturedScenarios() {
+	for _, address := range histories.ScenarioAddresses() {
 		r, err := play.Open(address)
 		require.NoError(t, err)
-		history := historyOf(r)
+		history := histories.Of(r)
 
 		picture := newTimeline(history, r.Plan.Guard)
 

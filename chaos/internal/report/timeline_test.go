@@ -13,11 +13,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/internal/report/internal/histories"
 )
 
 // A timeline has a row for each event, and columns for the clients (1, 2, ...) and masters (A, B,
-// ...). In the fixture unfencedPause, client 1 pauses past its lease, and then overwrites client 2's
-// update. In fencedPause, a guard refuses that write.
+// ...). In the fixture histories.UnfencedPause, client 1 pauses past its lease, and then overwrites client 2's
+// update. In histories.FencedPause, a guard refuses that write.
 
 // describeColumn describes the bars or bands in each row of a timeline's column, such as "lease",
 // "lease begins", or "" for an empty row.
@@ -57,7 +58,7 @@ func TestTimelineShowsAHolderThatOutlastsItsLease(t *testing.T) {
 		{event: "1 leaves", client1: "past ends"},
 	}
 
-	picture := newTimeline(unfencedPause(), chaos.NoGuard)
+	picture := newTimeline(histories.UnfencedPause(), chaos.NoGuard)
 
 	require.Len(t, picture.Rows, len(want))
 	client1, client2 := describeColumn(picture, "1", barsOf), describeColumn(picture, "2", barsOf)
@@ -211,8 +212,8 @@ func TestTimelineMarksFailures(t *testing.T) {
 		history chaos.History
 		want    []string
 	}{
-		{name: "without a guard", history: unfencedPause(), want: []string{"two holders", "lost update: overwrites client 2's write", "stale write"}},
-		{name: "with a guard", history: fencedPause(), want: []string{"two holders", "refused"}},
+		{name: "without a guard", history: histories.UnfencedPause(), want: []string{"two holders", "lost update: overwrites client 2's write", "stale write"}},
+		{name: "with a guard", history: histories.FencedPause(), want: []string{"two holders", "refused"}},
 		{name: "one living holder at a time", history: oneAtATime, want: nil},
 	}
 	for _, tt := range tests {
@@ -234,9 +235,9 @@ func countRows(l timeline, part string) (n int) {
 	return n
 }
 
-// A long timeline omits its middle, which is where longHistory has its only lost update.
+// A long timeline omits its middle, which is where histories.Long has its only lost update.
 func TestTimelineKeepsALostUpdateWhenItOmitsEvents(t *testing.T) {
-	picture := newTimeline(longHistory(), chaos.NoGuard)
+	picture := newTimeline(histories.Long(), chaos.NoGuard)
 
 	assert.LessOrEqual(t, len(picture.Rows), maxRows+maxRows/4, "the limit, plus the final rows that always stay")
 	assert.Positive(t, countRows(picture, "events omitted"))
@@ -291,7 +292,7 @@ func TestTimelineShowsALeaseExpiryOnce(t *testing.T) {
 func TestSearchStoryCountsOnlyItsOwnSchedule(t *testing.T) {
 	c := Cell{World: Sim, Guard: chaos.NoGuard, Verdict: chaos.Breaks, Runs: 512, Overlaps: 22, Corruptions: 9}
 
-	view := newCellView(c, &Story{Events: unfencedPause()})
+	view := newCellView(c, &Story{Events: histories.UnfencedPause()})
 
 	assert.Equal(t, "breaks (1 overlap, 1 corrupted)", view.Summary)
 }

@@ -1,6 +1,6 @@
 //go:build (playground || full) && !race
 
-package report
+package browser
 
 import (
 	"context"
@@ -19,11 +19,12 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/overview"
 	"github.com/quorumlock/quorumlock/chaos/internal/play"
+	"github.com/quorumlock/quorumlock/chaos/internal/report"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 // testEngine builds the playground's engine once for all tests.
-var testEngine = sync.OnceValues(func() (*play.Engine, error) { return play.Build(context.Background(), "../../..") })
+var testEngine = sync.OnceValues(func() (*play.Engine, error) { return play.Build(context.Background(), "../../../..") })
 
 // A player uses the playground in a browser tab, as a reader would.
 type player struct {
@@ -35,8 +36,8 @@ type player struct {
 type pageSaver func(path string, e *play.Engine) error
 
 // reportSaver returns a pageSaver for the report of a run.
-func reportSaver(r Results, stories []Story) pageSaver {
-	return func(path string, e *play.Engine) error { return SaveHTML(path, r, stories, e) }
+func reportSaver(r report.Results, stories []report.Story) pageSaver {
+	return func(path string, e *play.Engine) error { return report.SaveHTML(path, r, stories, e) }
 }
 
 // openPlayground opens the page that save writes. The test fails if the page logs an error or makes

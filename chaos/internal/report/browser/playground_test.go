@@ -1,6 +1,6 @@
 //go:build (playground || full) && !race
 
-package report
+package browser
 
 import (
 	"bytes"
@@ -20,6 +20,9 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/overview"
 	"github.com/quorumlock/quorumlock/chaos/internal/play"
+	"github.com/quorumlock/quorumlock/chaos/internal/report"
+	"github.com/quorumlock/quorumlock/chaos/internal/report/internal/histories"
+	"github.com/quorumlock/quorumlock/chaos/internal/report/internal/runs"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
@@ -56,7 +59,7 @@ func TestPageBreaksTheLockWhenAPauseIsPulledPastTheLease(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			p := openPlayground(t, tt.width, SavePlayground)
+			p := openPlayground(t, tt.width, report.SavePlayground)
 			p.awaitText("outcome", "holds")
 			p.awaitText("hint", "Stretch the pause")
 			p.assertFits(t)
@@ -89,7 +92,7 @@ func TestPageNeedsNoScrollingOnALaptopAndIsTouchableOnAPhone(t *testing.T) {
 		save        pageSaver
 		mainElement string // must be visible without scrolling
 	}{
-		{name: "playground alone", save: SavePlayground, mainElement: pauseHandle},
+		{name: "playground alone", save: report.SavePlayground, mainElement: pauseHandle},
 		{name: "full report", save: saveAnswered, mainElement: ".overview"},
 	}
 	for _, tt := range tests {
@@ -99,7 +102,9 @@ func TestPageNeedsNoScrollingOnALaptopAndIsTouchableOnAPhone(t *testing.T) {
 			bottom := p.bottomOnPage(tt.mainElement)
 			assert.LessOrEqual(t, bottom, 800.0, "%s must fit in a browser on a screen of 1440x900", tt.mainElement)
 			project := p.renderedText(".project")
-			assertContainsAll(t, project, "quorumlock is", "go get github.com/", "go install github.com/")
+			assert.Contains(t, project, "quorumlock is")
+			assert.Contains(t, project, "go get github.com/")
+			assert.Contains(t, project, "go install github.com/")
 
 			p.do(t, chromedp.EmulateViewport(phoneWidth, windowHeight), chromedp.Reload())
 			assert.True(t, p.isTouchable(pauseHandle), "on a phone, the handle needs a touch target of 44 px")
@@ -135,7 +140,7 @@ func TestPageShowsTheWholeReplayOnAPhone(t *testing.T) {
 }
 
 func TestPageDistinguishesALostMajorityFromAnExpiredLease(t *testing.T) {
-	p := openPlayground(t, desktopWidth, SavePlayground)
+	p := openPlayground(t, desktopWidth, report.SavePlayground)
 
 	// Consecutive steps expect different labels, so that none can pass on the previous picture.
 	steps := []struct{ scenario, lock, wantPattern string }{
@@ -157,7 +162,7 @@ func TestPageDistinguishesALostMajorityFromAnExpiredLease(t *testing.T) {
 }
 
 func TestPageKeepsTheServersAndTheGuardUntilTheReaderChangesThem(t *testing.T) {
-	p := openPlayground(t, desktopWidth, SavePlayground)
+	p := openPlayground(t, desktopWidth, report.SavePlayground)
 	oneRedis, redlock := overview.Columns()[0], overview.Columns()[1]
 
 	const firstScenarioButton, oneRedisButton = "#p-article button", "#p-switch button"
@@ -187,7 +192,7 @@ func TestPageKeepsTheServersAndTheGuardUntilTheReaderChangesThem(t *testing.T) {
 }
 
 func TestPageAnimatesAStoryUnlessMotionIsReduced(t *testing.T) {
-	p := openPlayground(t, desktopWidth, SavePlayground)
+	p := openPlayground(t, desktopWidth, report.SavePlayground)
 
 	p.preferMotion("reduce")
 	p.click(ownPlanButton)
@@ -211,7 +216,7 @@ func TestPageAnimatesAStoryUnlessMotionIsReduced(t *testing.T) {
 // If the reader removes masters or clients, their faults no longer fit. The page must move or drop
 // those faults, and say so in a note.
 func TestPageNeverDropsAFaultSilently(t *testing.T) {
-	p := openPlayground(t, desktopWidth, SavePlayground)
+	p := openPlayground(t, desktopWidth, report.SavePlayground)
 	const (
 		clockJumpOnC  = "1@40ms:clock,C,400ms"
 		partition     = "1@1:cut,D 1@1:cut,E 2@1:cut,A 2@1:cut,B" // clients 1 and 2 share only master C
@@ -259,7 +264,7 @@ func TestPageNeverDropsAFaultSilently(t *testing.T) {
 }
 
 func TestPageWorksWithOnlyAKeyboard(t *testing.T) {
-	p := openPlayground(t, desktopWidth, SavePlayground)
+	p := openPlayground(t, desktopWidth, report.SavePlayground)
 
 	// Stretch the pause.
 	const fromMS, toMS, stepMS = 180, 420, 20
@@ -286,7 +291,7 @@ func TestPageWorksWithOnlyAKeyboard(t *testing.T) {
 }
 
 func TestPageSearchesUntilItFindsABreakOrIsStopped(t *testing.T) {
-	p := openPlayground(t, desktopWidth, SavePlayground)
+	p := openPlayground(t, desktopWidth, report.SavePlayground)
 
 	p.press("#p-search", kb.Enter)
 	p.awaitText("found", "1 fault, the fewest")
@@ -299,7 +304,7 @@ func TestPageSearchesUntilItFindsABreakOrIsStopped(t *testing.T) {
 }
 
 func TestPageExplainsABadAddress(t *testing.T) {
-	p := openPlayground(t, phoneWidth, SavePlayground)
+	p := openPlayground(t, phoneWidth, report.SavePlayground)
 
 	steps := []struct{ address, wantError string }{
 		{address: "#plan=<img src=x>", wantError: "<img src=x>"}, // as text, not as an image
@@ -315,26 +320,26 @@ func TestPageExplainsABadAddress(t *testing.T) {
 }
 
 func TestPageOpensEachKindOfCellInThePlayground(t *testing.T) {
-	onPostgres := Cell{
-		World: Live, Fault: "gc-pause/postgres", Scheme: "redlock", Guard: chaos.GuardReadsWrites, Verdict: chaos.Holds,
+	onPostgres := report.Cell{
+		World: report.Live, Fault: "gc-pause/postgres", Scheme: "redlock", Guard: chaos.GuardReadsWrites, Verdict: chaos.Holds,
 	}
-	semaphore := Cell{
-		World: Live, Fault: "fourth-holder", Scheme: "majority-semaphore", Guard: chaos.NoGuard, Verdict: chaos.Breaks,
+	semaphore := report.Cell{
+		World: report.Live, Fault: "fourth-holder", Scheme: "majority-semaphore", Guard: chaos.NoGuard, Verdict: chaos.Breaks,
 	}
-	searchThatHeld := Cell{
-		World: Sim, Fault: "master-hang", Scheme: "redlock-shared", Guard: chaos.NoGuard, Verdict: chaos.Holds,
+	searchThatHeld := report.Cell{
+		World: report.Sim, Fault: "master-hang", Scheme: "redlock-shared", Guard: chaos.NoGuard, Verdict: chaos.Holds,
 	}
-	searchThatBroke := Cell{
-		World: Sim, Fault: "client-pause", Scheme: "redlock", Guard: chaos.NoGuard,
+	searchThatBroke := report.Cell{
+		World: report.Sim, Fault: "client-pause", Scheme: "redlock", Guard: chaos.NoGuard,
 		Verdict: chaos.Breaks, Plan: "redlock client-pause no-guard append 2x1 59 1@7:pause,519ms",
 	}
-	cells := []Cell{onPostgres, semaphore, searchThatHeld, searchThatBroke}
-	external := Cell{World: Live, Fault: "gc-pause", Scheme: "etcd", Guard: chaos.NoGuard, Verdict: chaos.Breaks}
-	stories := []Story{
-		{Key: onPostgres.Key(), Events: fencedPause()},
-		{Key: searchThatBroke.Key(), Events: unfencedPause()},
+	cells := []report.Cell{onPostgres, semaphore, searchThatHeld, searchThatBroke}
+	external := report.Cell{World: report.Live, Fault: "gc-pause", Scheme: "etcd", Guard: chaos.NoGuard, Verdict: chaos.Breaks}
+	stories := []report.Story{
+		{Key: onPostgres.Key(), Events: histories.FencedPause()},
+		{Key: searchThatBroke.Key(), Events: histories.UnfencedPause()},
 	}
-	p := openPlayground(t, desktopWidth, reportSaver(Results{Cells: append(cells, external)}, stories))
+	p := openPlayground(t, desktopWidth, reportSaver(report.Results{Cells: append(cells, external)}, stories))
 
 	for _, c := range cells {
 		link := fmt.Sprintf(`a.lock[aria-label^="%s, %s"]`, c.Fault, c.Scheme)
@@ -360,10 +365,10 @@ func TestPageOpensEachKindOfCellInThePlayground(t *testing.T) {
 func TestPageWithThePlaygroundIsBelowTenMegabytes(t *testing.T) {
 	engine, err := testEngine()
 	require.NoError(t, err)
-	r, stories := largestRun()
+	r, stories := runs.Largest()
 	path := filepath.Join(t.TempDir(), "report.html")
 
-	require.NoError(t, SaveHTML(path, r, stories, engine))
+	require.NoError(t, report.SaveHTML(path, r, stories, engine))
 
 	page, err := os.ReadFile(path)
 	require.NoError(t, err)
@@ -379,22 +384,22 @@ func TestPageWithoutThePlaygroundHasNoLinkToIt(t *testing.T) {
 	assert.NotContains(t, string(page), `href="#pla`) // matches #play and #plan
 }
 
-// saveAnswered saves the report of answeredRun with a playground.
+// saveAnswered saves the report of runs.Answered with a playground.
 func saveAnswered(path string, e *play.Engine) error {
-	r, stories := answeredRun()
-	return SaveHTML(path, r, stories, e)
+	r, stories := runs.Answered()
+	return report.SaveHTML(path, r, stories, e)
 }
 
 // columnsOf returns the columns in which the page shows a row.
 func columnsOf(row overview.Row) []overview.Column {
 	if row.Scenario == overview.ServerDown {
-		return Results{}.overview().QuestionColumns()
+		return overview.Columns()[:2] // those without fencing
 	}
 	return overview.Columns()
 }
 
 func TestPageAddsAFaultWhereItIsDroppedOrSaysWhyNot(t *testing.T) {
-	p := openPlayground(t, desktopWidth, SavePlayground)
+	p := openPlayground(t, desktopWidth, report.SavePlayground)
 	lanes := map[string]int{"master C": 3, "client 2": 7, "database": 8}
 
 	for _, fault := range evaluate[[]string](t, p.tab, mapOver("#p-palette button", `e => e.name`)) {
@@ -420,7 +425,7 @@ func TestPageAddsAFaultWhereItIsDroppedOrSaysWhyNot(t *testing.T) {
 // After the failover, a plan's master A is the server in lane A2.
 func TestPageSaysThatAFaultCanHitOnlyTheCurrentMaster(t *testing.T) {
 	const failover = "redlock-one any no-guard counter 2x1x300ms 1 down-after=500ms 1@50ms:isolate,A,9s 1@60ms:hang,A,10ms"
-	p := openPlayground(t, desktopWidth, SavePlayground)
+	p := openPlayground(t, desktopWidth, report.SavePlayground)
 	p.open(play.PlanAddress(failover))
 	hang := p.center(".p-fault:nth-child(2)")
 
@@ -440,7 +445,7 @@ func TestPageSaysThatAFaultCanHitOnlyTheCurrentMaster(t *testing.T) {
 }
 
 func TestPageAdvisesStretchingThePauseOnlyWhileItPrecedesTheWrite(t *testing.T) {
-	p := openPlayground(t, desktopWidth, SavePlayground)
+	p := openPlayground(t, desktopWidth, report.SavePlayground)
 	p.awaitText("hint", "Stretch the pause")
 	pause := p.center(".p-fault")
 
@@ -450,7 +455,7 @@ func TestPageAdvisesStretchingThePauseOnlyWhileItPrecedesTheWrite(t *testing.T) 
 }
 
 func TestPageStretchesADelayFromWhereItIsDrawn(t *testing.T) {
-	p := openPlayground(t, desktopWidth, SavePlayground)
+	p := openPlayground(t, desktopWidth, report.SavePlayground)
 	p.open(ownFaults("no-guard", "1@40ms:late-write,200ms"))
 	grip := p.center(".p-grip")
 

@@ -1,6 +1,6 @@
 //go:build (playground || full) && !race
 
-package report
+package browser
 
 import (
 	"fmt"
@@ -11,6 +11,9 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/overview"
+	"github.com/quorumlock/quorumlock/chaos/internal/report"
+	"github.com/quorumlock/quorumlock/chaos/internal/report/internal/histories"
+	"github.com/quorumlock/quorumlock/chaos/internal/report/internal/runs"
 )
 
 // coveredLabels lists the texts in a timeline that overlap another text, or do not fit their label.
@@ -41,14 +44,14 @@ const arrowMiss = `arrow => {
 // on five, without and with fencing.
 func overviewPage(t *testing.T) (path string, timelines int) {
 	t.Helper()
-	var r Results
-	var stories []Story
+	var r report.Results
+	var stories []report.Story
 	for _, row := range overview.Rows() {
 		for _, scheme := range []string{"redlock-one", "redlock"} {
 			for _, guard := range []chaos.Guard{chaos.NoGuard, chaos.GuardReadsWrites} {
-				c := madeUpLiveCell(row.Scenario, scheme, guard, false)
+				c := runs.LiveCell(row.Scenario, scheme, guard, false)
 				r.Cells = append(r.Cells, c)
-				stories = append(stories, Story{Key: c.Key(), Events: simulatedHistory(t, row.Scenario, scheme, guard)})
+				stories = append(stories, report.Story{Key: c.Key(), Events: histories.Simulated(t, row.Scenario, scheme, guard)})
 			}
 		}
 	}

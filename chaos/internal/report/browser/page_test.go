@@ -1,6 +1,6 @@
 //go:build (playground || full) && !race
 
-package report
+package browser
 
 import (
 	"context"
@@ -22,6 +22,8 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/check/figures"
+	"github.com/quorumlock/quorumlock/chaos/internal/report"
+	"github.com/quorumlock/quorumlock/chaos/internal/report/internal/runs"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
@@ -59,7 +61,7 @@ func TestPageIsLegibleOnDesktopAndPhone(t *testing.T) {
 
 func TestPageHasTheTableOnItsFirstScreen(t *testing.T) {
 	needBrowser(t)
-	r, stories := answeredRun()
+	r, stories := runs.Answered()
 	path := savePage(t, r, stories)
 
 	screens := []struct {
@@ -113,7 +115,7 @@ func TestPageUnfoldsRunsAndClaimsOnlyForTheirAddress(t *testing.T) {
 
 func TestPageWithManyLocksFitsItsWindow(t *testing.T) {
 	needBrowser(t)
-	path := savePage(t, comparisonRun(), nil)
+	path := savePage(t, runs.Comparison(), nil)
 
 	for _, width := range []int64{desktopWidth, phoneWidth} {
 		t.Run(fmt.Sprintf("%d px", width), func(t *testing.T) {
@@ -127,7 +129,7 @@ func TestPageWithManyLocksFitsItsWindow(t *testing.T) {
 
 func TestPageIsDarkOnlyOnAScreen(t *testing.T) {
 	needBrowser(t)
-	tab := openTab(t, savePage(t, Results{}, nil), phoneWidth, windowHeight)
+	tab := openTab(t, savePage(t, report.Results{}, nil), phoneWidth, windowHeight)
 
 	onScreen := tab.backgroundInDarkMode(t, "screen")
 	onPaper := tab.backgroundInDarkMode(t, "print")
@@ -178,23 +180,23 @@ func TestPageEscapesHostileNames(t *testing.T) {
 	needBrowser(t)
 	const hostile = `"><img src="http://127.0.0.1:1/x"><script>console.error(1)</script>'{{"` +
 		"`</style></title>\x00\xff"
-	live := Cell{
-		World: Live, Scheme: hostile, Fault: hostile, Guard: hostile,
+	live := report.Cell{
+		World: report.Live, Scheme: hostile, Fault: hostile, Guard: hostile,
 		Workload: hostile, Verdict: hostile, Expected: hostile, Replay: hostile,
 	}
 	simulated := live
-	simulated.World, simulated.Verdict = Sim, chaos.Breaks
-	r := Results{
-		Meta:     Meta{Commit: hostile, Redis: hostile, Nodes: hostile},
-		Run:      &Run{CPU: hostile, Command: hostile},
-		Cells:    []Cell{live, simulated},
+	simulated.World, simulated.Verdict = report.Sim, chaos.Breaks
+	r := report.Results{
+		Meta:     report.Meta{Commit: hostile, Redis: hostile, Nodes: hostile},
+		Run:      &report.Run{CPU: hostile, Command: hostile},
+		Cells:    []report.Cell{live, simulated},
 		Measures: []figures.Measures{{Scheme: hostile}},
 	}
 	events := chaos.History{
 		{Actor: hostile, Kind: chaos.Began, Fault: hostile, Text: hostile},
 		{Actor: hostile, Kind: hostile},
 	}
-	stories := []Story{
+	stories := []report.Story{
 		{Key: live.Key(), Source: hostile, About: hostile, Events: events},
 		{Key: simulated.Key(), Source: hostile, About: hostile},
 	}
@@ -223,10 +225,18 @@ func TestPageHelpersDetectErrorsAndRequests(t *testing.T) {
 	assert.Len(t, tab.requests, 2, "the page and its image")
 }
 
+// savePage saves a run's HTML report, without the playground, in a temporary file.
+func savePage(t *testing.T, r report.Results, stories []report.Story) (path string) {
+	t.Helper()
+	path = filepath.Join(t.TempDir(), "report.html")
+	require.NoError(t, report.SaveHTML(path, r, stories, nil))
+	return path
+}
+
 // smallPage saves a page with only a few stories, because a browser is slow to load hundreds.
 func smallPage(t *testing.T) (path string) {
 	t.Helper()
-	r, stories := madeUpRun(runSize{extraScenarios: 4, searchedFaults: 3})
+	r, stories := runs.MadeUp(4, 3)
 	return savePage(t, r, stories)
 }
 

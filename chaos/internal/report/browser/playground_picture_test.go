@@ -1,6 +1,6 @@
 //go:build (playground || full) && !race
 
-package report
+package browser
 
 import (
 	"fmt"
@@ -15,6 +15,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/overview"
 	"github.com/quorumlock/quorumlock/chaos/internal/play"
+	"github.com/quorumlock/quorumlock/chaos/internal/report"
+	"github.com/quorumlock/quorumlock/chaos/internal/report/internal/histories"
 	"github.com/quorumlock/quorumlock/chaos/internal/schemes"
 	"github.com/quorumlock/quorumlock/chaos/internal/sim"
 )
@@ -132,7 +134,7 @@ var decidedRuns = []struct {
 }
 
 func TestPageDrawsWhatDecidesARunWithoutReadingItsText(t *testing.T) {
-	p := openPlayground(t, desktopWidth, SavePlayground)
+	p := openPlayground(t, desktopWidth, report.SavePlayground)
 	p.preferMotion("reduce")
 	p.run(`window.parse = JSON.parse, JSON.parse = (json) => parse(json, (key, value) => key === 'text' ? '' : value)`)
 
@@ -150,7 +152,7 @@ func TestPageDrawsWhatDecidesARunWithoutReadingItsText(t *testing.T) {
 }
 
 func TestPageDrawsALateWriteFromWithinTheLease(t *testing.T) {
-	p := openPlayground(t, desktopWidth, SavePlayground)
+	p := openPlayground(t, desktopWidth, report.SavePlayground)
 
 	for _, address := range []string{"#play=delayed-write,redlock,no-guard", ownFaults("no-guard", "1@write:late-write,600ms")} {
 		p.open(address)
@@ -162,7 +164,7 @@ func TestPageDrawsALateWriteFromWithinTheLease(t *testing.T) {
 }
 
 func TestPageDrawsAPartitionForAsLongAsItLasts(t *testing.T) {
-	p := openPlayground(t, desktopWidth, SavePlayground)
+	p := openPlayground(t, desktopWidth, report.SavePlayground)
 
 	for _, address := range []string{"#play=clock-jump,redlock,no-guard", ownFaults("no-guard", "1@40ms:amnesia,C"+shareOnlyMasterC)} {
 		p.open(address)
@@ -220,7 +222,7 @@ func (p player) open(address string) {
 // picturedRuns returns the addresses of the scenarios, and of plans that contain every kind of fault.
 func picturedRuns(t *testing.T) []string {
 	t.Helper()
-	addresses := picturedScenarios()
+	addresses := histories.ScenarioAddresses()
 
 	// A plan from each search covers any fault that is added later.
 	scheme, err := schemes.ByName("redlock")

@@ -1,6 +1,6 @@
 //go:build (playground || full) && !race
 
-package report
+package browser
 
 import (
 	"bytes"
@@ -22,6 +22,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/check"
 	"github.com/quorumlock/quorumlock/chaos/internal/play"
+	"github.com/quorumlock/quorumlock/chaos/internal/report"
+	"github.com/quorumlock/quorumlock/chaos/internal/report/internal/histories"
 	"github.com/quorumlock/quorumlock/chaos/internal/sim"
 )
 
@@ -33,7 +35,7 @@ var drawingScript string
 
 // saveMeasurablePlayground adds drawing.js to the scope that the playground's scripts share.
 func saveMeasurablePlayground(path string, e *play.Engine) error {
-	if err := SavePlayground(path, e); err != nil {
+	if err := report.SavePlayground(path, e); err != nil {
 		return err
 	}
 	page, err := os.ReadFile(path)
@@ -77,7 +79,7 @@ func (p player) draw(address string) (d drawing) {
 }
 
 func (d drawing) assertAgreesWith(t *testing.T, r *play.Run) {
-	verdict := check.Judge(historyOf(r), check.Criteria{Guard: r.Plan.Guard})
+	verdict := check.Judge(histories.Of(r), check.Criteria{Guard: r.Plan.Guard})
 	assert.Equal(t, verdict.Overlaps > 0, d.Overlaps > 0, "overlaps")
 	assert.Equal(t, verdict.Corruptions, d.Corruptions, "corruptions")
 	assert.Equal(t, verdict.LostUpdates > 0, d.LostUpdate, "lost updates")
@@ -151,7 +153,7 @@ func injectedFaults(r *play.Run) (faults []chaos.Event) {
 	if r.Scenario == "" {
 		return faults
 	}
-	for _, e := range historyOf(r) {
+	for _, e := range histories.Of(r) {
 		isCorrection := slices.ContainsFunc(faults, func(jump chaos.Event) bool { return corrects(e, jump) })
 		if e.Kind == chaos.Died || e.Kind == chaos.Began && !isCorrection {
 			faults = append(faults, e)
@@ -191,7 +193,7 @@ func wantEnd(fault chaos.Event, r *play.Run) time.Duration {
 	case scripted:
 		end = fault.At
 	}
-	history := historyOf(r)
+	history := histories.Of(r)
 	for _, e := range history[slices.Index(history, fault)+1:] {
 		if e.Actor != fault.Actor || e.At < fault.At {
 			continue

@@ -1,6 +1,6 @@
 //go:build (playground || full) && !race
 
-package report
+package browser
 
 import (
 	"fmt"
@@ -14,6 +14,8 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/internal/odds"
 	"github.com/quorumlock/quorumlock/chaos/internal/play"
+	"github.com/quorumlock/quorumlock/chaos/internal/report"
+	"github.com/quorumlock/quorumlock/chaos/internal/report/internal/runs"
 )
 
 // Below the playground, the page has a form (#n-form) for the reader's own numbers, such as the lease,
@@ -21,19 +23,20 @@ import (
 // unfolds its details.
 
 func TestPageShowsOnlyTheQuestionsAndTheVerdictBelowThePlayground(t *testing.T) {
-	r, stories := smallestRun()
+	r, stories := runs.Smallest()
 	p := openPlayground(t, desktopWidth, reportSaver(r, stories))
 	p.removeUnselectedOptions()
 
 	text := p.textBelowPlayground()
 
-	assertContainsAll(t, text, "Would two holders damage data?", r.Table.Advice()[0].Take)
+	assert.Contains(t, text, "Would two holders damage data?")
+	assert.Contains(t, text, r.Table.Advice()[0].Take)
 	const maxWords = 120
 	assert.LessOrEqual(t, len(strings.Fields(text)), maxWords, "words below the playground:\n%s", text)
 }
 
 func TestPageAnswersAsTheReaderTypes(t *testing.T) {
-	p := openPlayground(t, desktopWidth, SavePlayground)
+	p := openPlayground(t, desktopWidth, report.SavePlayground)
 	p.click("#n-form summary")
 	p.click("#n-sheet summary")
 
@@ -54,7 +57,7 @@ func TestPageAnswersAsTheReaderTypes(t *testing.T) {
 }
 
 func TestPageShowsTheComputedAdviceForEachPreset(t *testing.T) {
-	p := openPlayground(t, phoneWidth, SavePlayground)
+	p := openPlayground(t, phoneWidth, report.SavePlayground)
 	p.answerQuestion("go-on", "yes") // choosing a preset must keep this answer
 	p.click("#n-sheet summary")
 	p.click("#n-form summary")
@@ -81,7 +84,7 @@ func TestPageShowsTheComputedAdviceForEachPreset(t *testing.T) {
 }
 
 func TestPageTakesTheNumbersFromItsAddress(t *testing.T) {
-	r, _ := smallestRun()
+	r, _ := runs.Smallest()
 	p := openPlayground(t, phoneWidth, reportSaver(r, nil))
 	p.awaitVisible("#n-sheet", r.Table.Settings())
 	p.click("#n-sheet summary")
@@ -99,14 +102,14 @@ func TestPageTakesTheNumbersFromItsAddress(t *testing.T) {
 }
 
 func TestPageShowsTheRecordedTableWithoutScriptsOrEngine(t *testing.T) {
-	r, _ := smallestRun()
+	r, _ := runs.Smallest()
 	tests := []struct {
 		name string
 		save pageSaver
 	}{
 		{name: "saved with the engine", save: reportSaver(r, nil)},
 		{name: "saved without the engine", save: func(path string, _ *play.Engine) error {
-			return SaveHTML(path, r, nil, nil)
+			return report.SaveHTML(path, r, nil, nil)
 		}},
 	}
 	for _, tt := range tests {
@@ -118,7 +121,8 @@ func TestPageShowsTheRecordedTableWithoutScriptsOrEngine(t *testing.T) {
 			p.click("#n-sheet summary")
 
 			text := p.renderedText("#numbers")
-			assertContainsAll(t, text, "3 or 5 masters", r.Table.Advice()[0].Take)
+			assert.Contains(t, text, "3 or 5 masters")
+			assert.Contains(t, text, r.Table.Advice()[0].Take)
 			assert.NotContains(t, text, "Your numbers", "the form cannot work, so it must be hidden")
 		})
 	}
