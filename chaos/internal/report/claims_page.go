@@ -83,6 +83,9 @@ func (q question) Anchor() string {
 	return strings.NewReplacer(" ", "-", "?", "", ",", "").Replace(strings.ToLower(q.Text))
 }
 
+// Ran reports whether the trial has a run to link to.
+func (t trial) Ran() bool { return t.Link != "" && !t.impossible }
+
 // Claims writes the contents of docs/results/claims.md to w: a ruling on each claim by Kleppmann
 // and antirez. The answers and the evidence appear only in report.html.
 func (r Results) Claims(w io.Writer) error {

@@ -329,19 +329,25 @@ func (r Results) cellOrSimulated(scenario, scheme string, guard chaos.Guard) Cel
 	if !c.impossible() {
 		return c
 	}
-	script, _ := scenarios.ByName(scenario) // all scenarios and schemes in the table exist
-	lock, _ := schemes.ByName(scheme)
-	_, v, _ := sim.Play(script, lock, guard, nil) // an error makes the verdict inconclusive
+	c, _ = c.simulated()
+	return c
+}
+
+// simulated runs the scenario of a cell of the overview table in virtual time.
+func (c Cell) simulated() (Cell, chaos.History) {
+	script, _ := scenarios.ByName(c.Fault) // all scenarios and schemes in the table exist
+	lock, _ := schemes.ByName(c.Scheme)
+	events, v, _ := sim.Play(script, lock, c.Guard, nil) // an error makes the verdict inconclusive
 	return Cell{
 		World:       Sim,
-		Fault:       scenario,
-		Scheme:      scheme,
-		Guard:       guard,
+		Fault:       c.Fault,
+		Scheme:      c.Scheme,
+		Guard:       c.Guard,
 		Workload:    c.Workload,
 		Verdict:     v.Outcome,
 		Overlaps:    v.Overlaps,
 		Corruptions: v.Corruptions,
-	}
+	}, events
 }
 
 // QuestionTitle returns the heading of the second table's first column.

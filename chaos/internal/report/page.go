@@ -39,8 +39,10 @@ type page struct {
 	Table        *odds.Table    // nil if the run has none
 	Recorded     template.HTML  // static odds table, for a report without the playground
 	GoesOn       bool           // the run is still in progress; see [SaveFirstHTML]
+	Short        bool           // the run had only the cells that the table, the advice and the claims cite
 	Busy         string         // warnings shown before the results; see Results.caveats
 	Overview     *overviewTable // nil if the table does not apply to this run
+	Scenarios    []scenarioView // the rows of Overview, in pictures
 	Conclusion   string
 	Answer       []recommendation
 	Evidence     string
@@ -72,6 +74,7 @@ func newPage(r Results, stories []Story) page {
 	p := page{
 		CSS:          template.CSS(pageCSS + claimsCSS),
 		JS:           template.JS(pageJS),
+		Short:        r.Meta.Short,
 		Busy:         r.caveats(),
 		Scope:        r.scope(),
 		Findings:     r.findings(),
@@ -122,6 +125,7 @@ func newPage(r Results, stories []Story) page {
 	aboutOurLocks := !r.partial() && len(r.Locks) == 0
 	if table := r.overview(); aboutOurLocks && p.recordsAny(table) {
 		p.Overview = &table
+		p.Scenarios = p.illustrate(r, ids)
 	}
 	p.Title = "Where do locks break?"
 	p.Description = p.Headline
@@ -141,19 +145,29 @@ func (page) TableAbout() string { return sentences(fencingNote.Text, tableAbout)
 // AdviceTitle returns the heading above the recommendations.
 func (page) AdviceTitle() string { return adviceTitle }
 
-// Anchor returns the anchor of a cell's detailed record, or "" if the run has no such cell.
+// Anchor returns the anchor to which a link to a cell leads, or "" if there is no run to show. A
+// scenario that these masters cannot run has only the playground to show it.
 func (p page) Anchor(k Key) string {
+	c := p.record(k)
+	if c == nil || !c.Possible() && p.Playground == "" {
+		return ""
+	}
+	return c.ID
+}
+
+// record returns a cell's detailed record, or nil if the run has no such cell.
+func (p page) record(k Key) *cellView {
 	for c := range p.cells {
 		if c.Key() == k {
-			return c.ID
+			return c
 		}
 	}
-	return ""
+	return nil
 }
 
 func (p page) recordsAny(t overviewTable) bool {
 	return slices.ContainsFunc(slices.Concat(t.Rows, t.Questions), func(row overviewRow) bool {
-		return slices.ContainsFunc(row.Cells, func(c overviewCell) bool { return p.Anchor(c.Key) != "" })
+		return slices.ContainsFunc(row.Cells, func(c overviewCell) bool { return p.record(c.Key) != nil })
 	})
 }
 

@@ -10,6 +10,7 @@ func init() {
 	report.Runs.Smallest = runs.Smallest
 	report.Runs.Largest = runs.Largest
 	report.Runs.Answered = runs.Answered
+	report.Runs.Short = runs.Short
 	report.Runs.Overview = runs.Overview
 	report.Runs.Comparison = runs.Comparison
 }

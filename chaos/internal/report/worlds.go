@@ -106,6 +106,9 @@ func mostInformative(cells []Cell) int {
 	return max(0, slices.IndexFunc(cells, Cell.broke))
 }
 
+// Possible reports whether these masters can run the cell's scenario.
+func (v cellView) Possible() bool { return !v.impossible() }
+
 // GuardAbout returns the description of the cell's guard.
 func (v cellView) GuardAbout() string { return guardAbout[v.Guard] }
 

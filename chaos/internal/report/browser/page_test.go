@@ -30,6 +30,7 @@ import (
 // Window sizes, in pixels.
 const (
 	desktopWidth = 1280
+	tabletWidth  = 720
 	phoneWidth   = 390
 	windowHeight = 844
 )
@@ -356,6 +357,13 @@ func (tab *tab) await(t *testing.T, selector, predicate string) {
 func (tab *tab) forEach(t *testing.T, selector, function string) {
 	t.Helper()
 	tab.do(t, chromedp.Evaluate(fmt.Sprintf(`document.querySelectorAll(%q).forEach(%s)`, selector, function), nil))
+}
+
+func (tab *tab) unfoldAll(t *testing.T) {
+	t.Helper()
+	for range 3 { // a world contains scenarios, which contain runs
+		tab.forEach(t, "details", `e => { e.open = true; unfold(e); }`)
+	}
 }
 
 func (tab *tab) scrollTo(t *testing.T, selector string) {

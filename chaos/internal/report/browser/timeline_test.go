@@ -69,12 +69,10 @@ func TestPageTimelineLabelsDoNotCoverEachOther(t *testing.T) {
 				if colors == "dark" {
 					tab.backgroundInDarkMode(t, "screen")
 				}
-				for range 3 { // a world contains scenarios, which contain runs
-					tab.forEach(t, "details", `e => { e.open = true; unfold(e); }`)
-				}
+				tab.unfoldAll(t)
 
-				covered := evaluate[[]string](t, tab, mapOver(".timeline", coveredLabels))
-				misses := evaluate[[]float64](t, tab, mapOver(".flight svg", arrowMiss))
+				covered := evaluate[[]string](t, tab, mapOver(".run .timeline", coveredLabels))
+				misses := evaluate[[]float64](t, tab, mapOver(".run .flight svg", arrowMiss))
 
 				assert.Equal(t, make([]string, timelines), covered, "covered labels of each timeline")
 				require.Len(t, misses, 4, "each run of delayed-write has an arrow")

@@ -184,16 +184,39 @@ func Overview() report.Results {
 		for _, name := range []string{plainLock, "redlock-published", oneMaster, fiveMasters} {
 			scheme, _ := schemes.ByName(name) // these names are built in
 			for _, guard := range scenario.Guards(name) {
-				_, v, _ := sim.Play(scenario, scheme, guard, nil) // an error makes v inconclusive
-				r.Cells = append(r.Cells, report.Cell{
-					World: report.Live, Fault: scenario.Name, Scheme: name, Guard: guard, Workload: string(scenario.Load()),
-					Runs: 1, Overlaps: v.Overlaps, Corruptions: v.Corruptions,
-					Verdict: v.Outcome, Expected: scenario.Expect[name][guard],
-				})
+				c, _ := simulate(scenario, scheme, guard)
+				r.Cells = append(r.Cells, c)
 			}
 		}
 	}
 	return r
+}
+
+// Short simulates the scenarios of a short run, and returns their results and stories.
+func Short() (r report.Results, stories []report.Story) {
+	r.Meta = report.Meta{Redis: "redis-server 7.0.15", Nodes: "process", CPUs: 2, Short: true}
+	for _, scenario := range scenarios.All() {
+		for _, scheme := range schemes.All() {
+			for _, guard := range chaos.AllGuards() {
+				if report.Cites(report.Live, scenario.Name, scheme.Name, guard) {
+					c, events := simulate(scenario, scheme, guard)
+					r.Cells = append(r.Cells, c)
+					stories = append(stories, report.Story{Key: c.Key(), Events: events})
+				}
+			}
+		}
+	}
+	return r, stories
+}
+
+// simulate returns a cell as if the scenario had run on real servers, and its events.
+func simulate(scenario chaos.Scenario, scheme chaos.Scheme, guard chaos.Guard) (report.Cell, chaos.History) {
+	events, v, _ := sim.Play(scenario, scheme, guard, nil) // an error makes v inconclusive
+	return report.Cell{
+		World: report.Live, Fault: scenario.Name, Scheme: scheme.Name, Guard: guard, Workload: string(scenario.Load()),
+		Runs: 1, Overlaps: v.Overlaps, Corruptions: v.Corruptions,
+		Verdict: v.Outcome, Expected: scenario.Expect[scheme.Name][guard],
+	}, events
 }
 
 // Answered returns a run, and its stories, whose report has the whole overview and every
