@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/internal/overview"
 	"github.com/quorumlock/quorumlock/chaos/internal/report/internal/runs"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 // openShortPage opens the report of a short run.
@@ -75,6 +76,6 @@ func TestPageOfAShortRunOpensTheTargetOfEachLink(t *testing.T) {
 
 		tab.pressEnter(t, fmt.Sprintf(`:is(header, #scenarios) a[href=%q]`, link))
 
-		tab.await(t, link+":target", `e => e?.checkVisibility() && e.getBoundingClientRect().top < innerHeight`)
+		testenv.Eventually(t, link+" is on the screen", func() bool { return tab.startsOnScreen(t, link+":target") })
 	}
 }
