@@ -3,7 +3,9 @@
 package suite
 
 import (
+	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/internal/odds"
+	"github.com/quorumlock/quorumlock/chaos/internal/overview"
 	"github.com/quorumlock/quorumlock/chaos/internal/report"
 	"github.com/quorumlock/quorumlock/chaos/internal/sim"
 )
@@ -63,6 +66,38 @@ func TestShortRunGivesTheSameTableAdviceAndRulingsAsAll(t *testing.T) {
 			})
 		}
 	}
+}
+
+// The table says "safe" after one timing, so no text would change if its search were missing.
+func TestShortRunSearchesEachCellOfTheTable(t *testing.T) {
+	cells, err := Search{short: true}.Cells()
+	require.NoError(t, err)
+	var searched []string
+	for _, c := range cells {
+		searched = append(searched, fmt.Sprint(c.Fault.Name, c.Scheme.Name, c.Guard))
+	}
+
+	for _, scenario := range overview.Scenarios() {
+		require.NotEmpty(t, overview.Faults(scenario), scenario)
+		for _, fault := range overview.Faults(scenario) {
+			for _, column := range overview.Columns() {
+				assert.Contains(t, searched, fmt.Sprint(fault, column.Scheme, column.Guard))
+			}
+		}
+	}
+}
+
+func TestShortRunStartsWithTheRunsThatNeedOldMasters(t *testing.T) {
+	var sel selection
+	runs, err := sel.cells()
+	require.NoError(t, err)
+
+	var needsOld []bool
+	for _, i := range sel.startOrder(runs) {
+		needsOld = append(needsOld, runs[i].Scenario.MinUptime(runs[i].Scheme) > 0)
+	}
+
+	assert.Equal(t, []bool{true, false}, slices.Compact(needsOld))
 }
 
 func TestChooseShortensOnlyARunThatSelectsNothing(t *testing.T) {
