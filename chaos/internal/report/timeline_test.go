@@ -212,7 +212,9 @@ func TestTimelineMarksFailures(t *testing.T) {
 		history chaos.History
 		want    []string
 	}{
-		{name: "without a guard", history: histories.UnfencedPause(), want: []string{"two holders", "lost update: overwrites client 2's write", "stale write"}},
+		{name: "without a guard", history: histories.UnfencedPause(), want: []string{
+			"two holders", "lost update: overwrites client 2's write", "stale write",
+		}},
 		{name: "with a guard", history: histories.FencedPause(), want: []string{"two holders", "refused"}},
 		{name: "one living holder at a time", history: oneAtATime, want: nil},
 	}

@@ -24,7 +24,9 @@ import (
 )
 
 // testEngine builds the playground's engine once for all tests.
-var testEngine = sync.OnceValues(func() (*play.Engine, error) { return play.Build(context.Background(), "../../../..") })
+var testEngine = sync.OnceValues(func() (*play.Engine, error) {
+	return play.Build(context.Background(), "../../../..")
+})
 
 // A player uses the playground in a browser tab, as a reader would.
 type player struct {

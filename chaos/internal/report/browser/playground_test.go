@@ -321,7 +321,8 @@ func TestPageExplainsABadAddress(t *testing.T) {
 
 func TestPageOpensEachKindOfCellInThePlayground(t *testing.T) {
 	onPostgres := report.Cell{
-		World: report.Live, Fault: "gc-pause/postgres", Scheme: "redlock", Guard: chaos.GuardReadsWrites, Verdict: chaos.Holds,
+		World: report.Live, Fault: "gc-pause/postgres", Scheme: "redlock", Guard: chaos.GuardReadsWrites,
+		Verdict: chaos.Holds,
 	}
 	semaphore := report.Cell{
 		World: report.Live, Fault: "fourth-holder", Scheme: "majority-semaphore", Guard: chaos.NoGuard, Verdict: chaos.Breaks,
@@ -334,7 +335,9 @@ func TestPageOpensEachKindOfCellInThePlayground(t *testing.T) {
 		Verdict: chaos.Breaks, Plan: "redlock client-pause no-guard append 2x1 59 1@7:pause,519ms",
 	}
 	cells := []report.Cell{onPostgres, semaphore, searchThatHeld, searchThatBroke}
-	external := report.Cell{World: report.Live, Fault: "gc-pause", Scheme: "etcd", Guard: chaos.NoGuard, Verdict: chaos.Breaks}
+	external := report.Cell{
+		World: report.Live, Fault: "gc-pause", Scheme: "etcd", Guard: chaos.NoGuard, Verdict: chaos.Breaks,
+	}
 	stories := []report.Story{
 		{Key: onPostgres.Key(), Events: histories.FencedPause()},
 		{Key: searchThatBroke.Key(), Events: histories.UnfencedPause()},
