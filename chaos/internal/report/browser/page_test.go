@@ -1,6 +1,6 @@
 //go:build (playground || full) && !race
 
-package report
+package browser
 
 import (
 	"context"
@@ -22,12 +22,15 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/check/figures"
+	"github.com/quorumlock/quorumlock/chaos/internal/report"
+	"github.com/quorumlock/quorumlock/chaos/internal/report/internal/runs"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 // Window sizes, in pixels.
 const (
 	desktopWidth = 1280
+	tabletWidth  = 720
 	phoneWidth   = 390
 	windowHeight = 844
 )
@@ -59,7 +62,7 @@ func TestPageIsLegibleOnDesktopAndPhone(t *testing.T) {
 
 func TestPageHasTheTableOnItsFirstScreen(t *testing.T) {
 	needBrowser(t)
-	r, stories := answeredRun()
+	r, stories := runs.Answered()
 	path := savePage(t, r, stories)
 
 	screens := []struct {
@@ -113,7 +116,7 @@ func TestPageUnfoldsRunsAndClaimsOnlyForTheirAddress(t *testing.T) {
 
 func TestPageWithManyLocksFitsItsWindow(t *testing.T) {
 	needBrowser(t)
-	path := savePage(t, comparisonRun(), nil)
+	path := savePage(t, runs.Comparison(), nil)
 
 	for _, width := range []int64{desktopWidth, phoneWidth} {
 		t.Run(fmt.Sprintf("%d px", width), func(t *testing.T) {
@@ -127,7 +130,7 @@ func TestPageWithManyLocksFitsItsWindow(t *testing.T) {
 
 func TestPageIsDarkOnlyOnAScreen(t *testing.T) {
 	needBrowser(t)
-	tab := openTab(t, savePage(t, Results{}, nil), phoneWidth, windowHeight)
+	tab := openTab(t, savePage(t, report.Results{}, nil), phoneWidth, windowHeight)
 
 	onScreen := tab.backgroundInDarkMode(t, "screen")
 	onPaper := tab.backgroundInDarkMode(t, "print")
@@ -178,23 +181,23 @@ func TestPageEscapesHostileNames(t *testing.T) {
 	needBrowser(t)
 	const hostile = `"><img src="http://127.0.0.1:1/x"><script>console.error(1)</script>'{{"` +
 		"`</style></title>\x00\xff"
-	live := Cell{
-		World: Live, Scheme: hostile, Fault: hostile, Guard: hostile,
+	live := report.Cell{
+		World: report.Live, Scheme: hostile, Fault: hostile, Guard: hostile,
 		Workload: hostile, Verdict: hostile, Expected: hostile, Replay: hostile,
 	}
 	simulated := live
-	simulated.World, simulated.Verdict = Sim, chaos.Breaks
-	r := Results{
-		Meta:     Meta{Commit: hostile, Redis: hostile, Nodes: hostile},
-		Run:      &Run{CPU: hostile, Command: hostile},
-		Cells:    []Cell{live, simulated},
+	simulated.World, simulated.Verdict = report.Sim, chaos.Breaks
+	r := report.Results{
+		Meta:     report.Meta{Commit: hostile, Redis: hostile, Nodes: hostile},
+		Run:      &report.Run{CPU: hostile, Command: hostile},
+		Cells:    []report.Cell{live, simulated},
 		Measures: []figures.Measures{{Scheme: hostile}},
 	}
 	events := chaos.History{
 		{Actor: hostile, Kind: chaos.Began, Fault: hostile, Text: hostile},
 		{Actor: hostile, Kind: hostile},
 	}
-	stories := []Story{
+	stories := []report.Story{
 		{Key: live.Key(), Source: hostile, About: hostile, Events: events},
 		{Key: simulated.Key(), Source: hostile, About: hostile},
 	}
@@ -223,10 +226,18 @@ func TestPageHelpersDetectErrorsAndRequests(t *testing.T) {
 	assert.Len(t, tab.requests, 2, "the page and its image")
 }
 
+// savePage saves a run's HTML report, without the playground, in a temporary file.
+func savePage(t *testing.T, r report.Results, stories []report.Story) (path string) {
+	t.Helper()
+	path = filepath.Join(t.TempDir(), "report.html")
+	require.NoError(t, report.SaveHTML(path, r, stories, nil))
+	return path
+}
+
 // smallPage saves a page with only a few stories, because a browser is slow to load hundreds.
 func smallPage(t *testing.T) (path string) {
 	t.Helper()
-	r, stories := madeUpRun(runSize{extraScenarios: 4, searchedFaults: 3})
+	r, stories := runs.MadeUp(4, 3)
 	return savePage(t, r, stories)
 }
 
@@ -346,6 +357,13 @@ func (tab *tab) await(t *testing.T, selector, predicate string) {
 func (tab *tab) forEach(t *testing.T, selector, function string) {
 	t.Helper()
 	tab.do(t, chromedp.Evaluate(fmt.Sprintf(`document.querySelectorAll(%q).forEach(%s)`, selector, function), nil))
+}
+
+func (tab *tab) unfoldAll(t *testing.T) {
+	t.Helper()
+	for range 3 { // a world contains scenarios, which contain runs
+		tab.forEach(t, "details", `e => { e.open = true; unfold(e); }`)
+	}
 }
 
 func (tab *tab) scrollTo(t *testing.T, selector string) {
