@@ -185,6 +185,11 @@ func (e Event) String() string {
 // A History is the ordered list of events in a run.
 type History []Event
 
+// Has reports whether h has an event of the given kind.
+func (h History) Has(kind Kind) bool {
+	return slices.ContainsFunc(h, func(e Event) bool { return e.Kind == kind })
+}
+
 func (h History) String() string {
 	var b strings.Builder
 	for i, e := range h {
@@ -225,7 +230,7 @@ func (r *Recorder) Record(e Event) {
 func (r *Recorder) has(kind Kind) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.ContainsFunc(r.events, func(e Event) bool { return e.Kind == kind })
+	return r.events.Has(kind)
 }
 
 // History returns the events so far, sorted by time. This may differ from the order in which they

@@ -56,7 +56,7 @@ func describeVerdict(o Outcome, plan Plan) string {
 	if !check.Linearizable(o.History, plan.Workload.Initial(items)) {
 		serial = "the resource's history is not linearizable"
 	}
-	if slices.ContainsFunc(o.History, func(e chaos.Event) bool { return e.Kind == chaos.Wrote }) {
+	if o.History.Has(chaos.Wrote) {
 		words = append(words, serial)
 	}
 	return strings.Join(words, ", ")
