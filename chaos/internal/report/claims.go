@@ -154,7 +154,7 @@ func (r Results) judge(c *claim) {
 		case chaos.Inconclusive:
 			missing++
 			if t.testsPeer() {
-				c.Command = "make chaos PEERS=all"
+				c.Command = "make chaos PEERS=all && make chaos ALL=1" // the second run reads the first one's results
 			} else if t.impossible {
 				impossible++
 			}

@@ -13,10 +13,11 @@ import (
 // judgePauses compares the measured process pauses with the default lease. A single long pause
 // counts as evidence, but the absence of one in a short sample does not.
 func (r Results) judgePauses(c *claim) {
-	const (
-		minSample = 10 * time.Minute
-		longerRun = "make chaos PAUSES=10m" // even a short run then measures pauses
-	)
+	const minSample = 10 * time.Minute
+	longerRun := runAll + " PAUSES=10m" // a short run would replace these results
+	if r.Meta.Short {
+		longerRun = "make chaos PAUSES=10m"
+	}
 	if len(r.Pauses) != 2 {
 		c.Ruling = untried
 		c.Finding = "This run did not measure pauses."
