@@ -24,7 +24,7 @@ const DefaultPauses = 1500 * time.Millisecond
 // measureClaims takes the measurements that are needed only to evaluate Kleppmann's and antirez's
 // claims. A short or partial run, or one with external locks, measures only pauses, on request.
 func (sel selection) measureClaims(ctx context.Context, w io.Writer, pool *masters.Pool, results *report.Results) error {
-	complete := sel.partial() == "" && len(sel.external) == 0 && !sel.short()
+	complete := sel.partial() == "" && len(sel.external) == 0 && !sel.Short()
 	if complete {
 		results.Disk = sel.measureDisk(ctx, w, pool)
 	}

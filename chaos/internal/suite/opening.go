@@ -75,7 +75,7 @@ func (sel selection) narrates() bool {
 
 // showsTable reports whether the run begins with the overview table. A short run ends almost as soon
 // as that table would appear, because its masters can age for the restart scenarios during the search.
-func (sel selection) showsTable() bool { return sel.ShowTable != nil && sel.narrates() && !sel.short() }
+func (sel selection) showsTable() bool { return sel.ShowTable != nil && sel.narrates() && !sel.Short() }
 
 // runOverview executes the runs for the overview table, prints the timeline of its clock jump, and
 // passes the runs to ShowTable, along with the metadata in record.

@@ -34,7 +34,7 @@ func simulatedResults(t *testing.T, sel selection) report.Results {
 			Others: strings.Join(v.LockFailures(), ", "), Verdict: v.Outcome, Expected: v.Outcome,
 		})
 	}
-	searched, err := Search{short: sel.short()}.Cells()
+	searched, err := Search{short: sel.Short()}.Cells()
 	require.NoError(t, err)
 	for _, c := range searched {
 		results.Cells = append(results.Cells, report.Cell{
@@ -107,6 +107,7 @@ func TestChooseShortensOnlyARunThatSelectsNothing(t *testing.T) {
 		short, hasOdds, hasTiming bool
 	}{
 		{name: "defaults", short: true},
+		{name: "the empty lock that make passes", options: Options{Locks: []string{""}}, short: true},
 		{name: "numbers", options: Options{Numbers: odds.Defaults()}, short: true, hasOdds: true},
 		{name: "pauses", options: Options{Pauses: time.Second}, short: true, hasTiming: true},
 		{name: "all", options: Options{All: true}, hasOdds: true, hasTiming: true},
@@ -121,7 +122,7 @@ func TestChooseShortensOnlyARunThatSelectsNothing(t *testing.T) {
 			s, err := Choose(t.Context(), io.Discard, tt.options)
 			require.NoError(t, err)
 
-			assert.Equal(t, tt.short, s.sel.short(), "short")
+			assert.Equal(t, tt.short, s.sel.Short(), "short")
 			assert.Equal(t, tt.hasOdds, s.sel.hasTable(), "odds")
 			assert.Equal(t, tt.hasTiming, s.sel.steps() == 2, "a step for measurements")
 		})
