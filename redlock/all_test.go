@@ -12,9 +12,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
-	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 // Most of these tests use five in-memory masters, so a rival's key or a fault on masters 0, 1 and 2

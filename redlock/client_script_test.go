@@ -15,7 +15,7 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/masters"
 	"github.com/quorumlock/quorumlock/internal/masters/masterstest"
-	"github.com/quorumlock/quorumlock/redlock/transport"
+	"github.com/quorumlock/quorumlock/internal/transport"
 )
 
 // The script is assembled from several Lua files, so the line number in a Redis error means nothing
@@ -36,7 +36,7 @@ func TestScriptErrorNamesItsFileAndLine(t *testing.T) {
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			source, err := os.ReadFile("transport/scripts/" + test.file)
+			source, err := os.ReadFile("../internal/transport/scripts/" + test.file)
 			require.NoError(t, err)
 			before, _, _ := strings.Cut(string(source), test.line)
 			want := fmt.Sprintf("%s:%d", test.file, 1+strings.Count(before, "\n"))

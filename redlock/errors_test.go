@@ -18,9 +18,9 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
+	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
-	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 // A masterCondition is a state that a test can put one master in.

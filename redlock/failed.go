@@ -6,7 +6,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/internal/failedjob"
 	"github.com/quorumlock/quorumlock/internal/keyspace"
-	"github.com/quorumlock/quorumlock/redlock/transport"
+	"github.com/quorumlock/quorumlock/internal/transport"
 )
 
 func init() {

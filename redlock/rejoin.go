@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/internal/rejoin"
+	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
-	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 // A master that may have lost a lock does not vote for one TTL; see [WithRejoinDelay]. Package

@@ -16,12 +16,12 @@ import (
 	"github.com/quorumlock/quorumlock/internal/masters/embedded"
 	"github.com/quorumlock/quorumlock/internal/rejoin"
 	"github.com/quorumlock/quorumlock/internal/testenv/goredis"
+	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock"
-	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 // These tests check that the client finds the signs of data loss on real servers. The tests of the
-// delay itself run in virtual time, in simtest/rejoin_test.go.
+// delay itself run in virtual time, in internal/simtest/rejoin_test.go.
 
 // requireDelay requires that an attempt fails because of a delay with this cause.
 func requireDelay(t *testing.T, client *redlock.Client, cause rejoin.Cause) {

@@ -12,8 +12,8 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/fake"
-	"github.com/quorumlock/quorumlock/redlock/transport"
-	"github.com/quorumlock/quorumlock/redlock/transport/memory"
+	"github.com/quorumlock/quorumlock/internal/transport"
+	"github.com/quorumlock/quorumlock/internal/transport/memory"
 )
 
 // A call without options of its own uses the client's settings, and not a copy. So a call that needs

@@ -14,9 +14,9 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/fake"
+	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
-	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 // A token is normally the time of its grant in microseconds, which is how Status knows the age of a holder. Status

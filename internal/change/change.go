@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorumlock/quorumlock/redlock/transport"
+	"github.com/quorumlock/quorumlock/internal/transport"
 )
 
 // A Setup is the configuration used by all clients in one step of a migration.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/quorum"
-	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 const clusterNodeText = "is one node of a Redis Cluster and holds the keys of only some locks; use a server without cluster mode, " +

@@ -13,8 +13,8 @@ import (
 	"github.com/quorumlock/quorumlock/internal/masters"
 	"github.com/quorumlock/quorumlock/internal/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock/diagnosis"
-	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 func TestMain(m *testing.M) { os.Exit(masterstest.Main(m)) }

@@ -4,9 +4,9 @@ import (
 	"sync"
 
 	"github.com/quorumlock/quorumlock/internal/fake"
+	"github.com/quorumlock/quorumlock/internal/transport"
+	"github.com/quorumlock/quorumlock/internal/transport/memory"
 	"github.com/quorumlock/quorumlock/redlock"
-	"github.com/quorumlock/quorumlock/redlock/transport"
-	"github.com/quorumlock/quorumlock/redlock/transport/memory"
 )
 
 // A steeredMaster overrides the choices that a client leaves to chance with those most likely to

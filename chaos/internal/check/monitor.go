@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
-	"github.com/quorumlock/quorumlock/redlock/transport"
+	"github.com/quorumlock/quorumlock/internal/transport"
 )
 
 // A LeaseBound is an upper bound on how long a client may rely on one acquisition attempt, computed

@@ -20,7 +20,7 @@
 //
 // It does not show that other bugs would be caught. A bug that merely costs a few round trips goes
 // unnoticed, and the order of waiters is checked only in the absence of faults. The simulator
-// runs no Lua, so all.txt seeds a script's bugs into redlock/transport/memory, its model of a master.
+// runs no Lua, so all.txt seeds a script's bugs into internal/transport/memory, its model of a master.
 // Finally, where two checks protect against the same thing, removing one of them is not detected.
 //
 // # Mutants of the Lua scripts
@@ -34,11 +34,11 @@
 // This command builds each package's tests once, with an overlay that takes the mutated script from
 // the environment. Each named test must pass without the mutant, and fail by an assertion with it.
 //
-// # Mutants for the checkers in redlock/simtest
+// # Mutants for the checkers in redlock/internal/simtest
 //
-// judges.txt lists a mutant for each checker, or judge, in redlock/simtest. That package's random
+// judges.txt lists a mutant for each checker, or judge, in redlock/internal/simtest. That package's random
 // search must find each one, and the test prints the seed at which it did. A mutant that random
-// plans seldom reach has a fixed plan instead, in redlock/simtest/testdata. The test takes minutes:
+// plans seldom reach has a fixed plan instead, in redlock/internal/simtest/testdata. The test takes minutes:
 //
 //	go test -v -tags full -run EachJudge ./chaos/internal/mutants
 //

@@ -22,7 +22,7 @@ type ScriptPackage struct {
 }
 
 var scriptPackages = []ScriptPackage{
-	{Dir: "redlock/transport", loader: "script.go", scripts: []string{"text.String()"}},
+	{Dir: "internal/transport", loader: "script.go", scripts: []string{"text.String()"}},
 	{Dir: "redlock/fence", loader: "redis.go", scripts: []string{"prelude + getLua", "prelude + setLua"}},
 }
 

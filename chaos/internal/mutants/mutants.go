@@ -30,7 +30,7 @@ var (
 func All() []Mutant { return parse(forHunt) }
 
 // ForJudges returns the mutants listed in judges.txt. Their Caught field names a checker in
-// redlock/simtest. Several checkers may share a mutant.
+// redlock/internal/simtest. Several checkers may share a mutant.
 func ForJudges() []Mutant {
 	all := parse(forJudges)
 	known := slices.Concat(All(), all)

@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
-	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 // redlockFive is this project's client on five masters.

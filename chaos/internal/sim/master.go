@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/internal/rejoin"
-	"github.com/quorumlock/quorumlock/redlock/transport/memory"
+	"github.com/quorumlock/quorumlock/internal/transport/memory"
 )
 
 // MasterName returns the name of the master with the zero-based index i: A, B and so on.

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/quorumlock/quorumlock/redlock/transport"
+	"github.com/quorumlock/quorumlock/internal/transport"
 )
 
 // The network delays each packet by latency plus a random amount up to jitter.

@@ -3,7 +3,7 @@ package sim
 import (
 	"time"
 
-	"github.com/quorumlock/quorumlock/redlock/transport"
+	"github.com/quorumlock/quorumlock/internal/transport"
 )
 
 // A Peeker is a master whose keys a checker can inspect. Peeking takes no time and is unaffected by

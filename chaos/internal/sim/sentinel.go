@@ -6,7 +6,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/clock"
-	"github.com/quorumlock/quorumlock/redlock/transport/memory"
+	"github.com/quorumlock/quorumlock/internal/transport/memory"
 )
 
 // Timing of a Sentinel group. A test in package live compares these values with real Sentinels.

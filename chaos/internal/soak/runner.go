@@ -20,8 +20,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/workload"
 	"github.com/quorumlock/quorumlock/internal/await"
 	"github.com/quorumlock/quorumlock/internal/masters"
+	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock"
-	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 // A runner holds the masters, clients and protected resource of one soak.

@@ -60,7 +60,7 @@ func TestOnlyTestsDependOnTestMachinery(t *testing.T) {
 	imports := importsOutsideTests(t)
 	require.Contains(t, imports["cmd/chaos/main.go"], module+"chaos/cli", "the list must include the commands")
 
-	for _, machinery := range []string{"chaos/internal/property/", "redlock/simtest/internal/"} {
+	for _, machinery := range []string{"chaos/internal/property/", "redlock/internal/simtest/internal/"} {
 		t.Run(machinery, func(t *testing.T) {
 			var importers []string
 			for file, packages := range imports {

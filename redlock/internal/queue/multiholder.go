@@ -1,6 +1,6 @@
 package queue
 
-import "github.com/quorumlock/quorumlock/redlock/transport"
+import "github.com/quorumlock/quorumlock/internal/transport"
 
 // Read locks and locks with slots can have several holders at once. Their callers therefore leave
 // the queue as soon as they acquire the lock, and give the callers behind them a [Pass] to try as

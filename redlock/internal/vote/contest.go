@@ -1,6 +1,6 @@
 package vote
 
-import "github.com/quorumlock/quorumlock/redlock/transport"
+import "github.com/quorumlock/quorumlock/internal/transport"
 
 const (
 	// MaxContestRounds is the number of rounds after which a client abandons a contest, regardless

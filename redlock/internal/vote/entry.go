@@ -1,6 +1,6 @@
 package vote
 
-import "github.com/quorumlock/quorumlock/redlock/transport"
+import "github.com/quorumlock/quorumlock/internal/transport"
 
 // An EntryToken ensures that a client's readers use the same token if they share an entry in the
 // masters' lists of a lock's readers. The masters cannot tell these readers apart, so they must act

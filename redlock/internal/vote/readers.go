@@ -3,7 +3,7 @@ package vote
 import (
 	"slices"
 
-	"github.com/quorumlock/quorumlock/redlock/transport"
+	"github.com/quorumlock/quorumlock/internal/transport"
 )
 
 // A TokenChoice is the [Choice] for acquiring a read lock. Each master admits a new reader under

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/quorumlock/quorumlock/redlock/transport"
+	"github.com/quorumlock/quorumlock/internal/transport"
 )
 
 // A lock with slots admits one holder per slot. In reply to a request for any slot, each master offers

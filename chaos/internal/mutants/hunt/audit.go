@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/quorumlock/quorumlock/chaos/internal/sim"
-	"github.com/quorumlock/quorumlock/redlock/transport"
+	"github.com/quorumlock/quorumlock/internal/transport"
 )
 
 // An audit checks a single request on a single master against the individual steps of the

@@ -49,7 +49,7 @@ func (s *search) slotCount() int { return max(s.kind.slots, 1) }
 const ttl = sim.TTL
 
 // searches returns every search, including those with waiters. Their masters show no sign of a data
-// loss, because the search of redlock/simtest covers the delay that such a sign causes.
+// loss, because the search of redlock/internal/simtest covers the delay that such a sign causes.
 func searches() []search {
 	return append([]search{
 		{name: "calm", fault: "no-fault", guard: chaos.NoGuard, work: ttl / 4, exclusive: true, tidy: noKey, idle: ttl / 4},

@@ -3,8 +3,8 @@ package main
 import (
 	"math/bits"
 
+	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock"
-	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 // A slotCounter is the value of a slot's counter as reported by a master.
