@@ -15,7 +15,7 @@ func TestGoDocListsTheConstructorsOfClient(t *testing.T) {
 	out, err := exec.Command("go", "doc", ".", "Client").CombinedOutput()
 	require.NoError(t, err, "%s", out)
 
-	for _, constructor := range []string{"Connect", "New", "NewOver"} {
+	for _, constructor := range []string{"Connect", "New"} {
 		assert.Regexp(t, `(?m)^func `+constructor+`\(`, string(out))
 	}
 }

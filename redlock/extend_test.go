@@ -17,6 +17,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/fake"
+	"github.com/quorumlock/quorumlock/internal/inject"
 	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -413,7 +414,7 @@ func clientWithDelay(t *testing.T, n int, opts ...redlock.Option) (*redlock.Clie
 			},
 		})
 	}
-	client, err := redlock.NewOver(all, append(opts, redlock.WithClock(clock.Runtime()))...)
+	client, err := inject.NewOver(all, append(opts, redlock.WithClock(clock.Runtime()))...)
 	require.NoError(t, err)
 	t.Cleanup(func() { client.Close() })
 	return client, func(d time.Duration) { delay.Store(int64(d)) }

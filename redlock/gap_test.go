@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/fake"
+	"github.com/quorumlock/quorumlock/internal/inject"
 	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -81,7 +82,7 @@ func TestAcquireLeavesNoGapsWithoutAnotherLibrary(t *testing.T) {
 func TestAcquireLeavesAGapInTimeForItsDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		master := fake.New(1, new(sync.Mutex), time.Now)
-		client, err := redlock.NewOver([]transport.Master{master}, redlock.WithClock(clock.Runtime()))
+		client, err := inject.NewOver([]transport.Master{master}, redlock.WithClock(clock.Runtime()))
 		require.NoError(t, err)
 		defer client.Close()
 		// Once the client has seen this foreign key, it leaves gaps for the other library.
@@ -167,7 +168,7 @@ func (f mixedFleet) run(t *testing.T, pollersStartAfter time.Duration, opts ...r
 
 		time.Sleep(time.Millisecond) // so that pollers without a delay get the lock first
 		for range f.clients {
-			client, err := redlock.NewOver([]transport.Master{master}, opts...)
+			client, err := inject.NewOver([]transport.Master{master}, opts...)
 			require.NoError(t, err)
 			defer client.Close()
 			for range f.callers {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/fake"
+	"github.com/quorumlock/quorumlock/internal/inject"
 	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -591,7 +592,7 @@ func (m *stallingMasters) client(
 		})
 	}
 
-	client, err := redlock.NewOver(all, append(opts, redlock.WithClock(clock.Runtime()))...)
+	client, err := inject.NewOver(all, append(opts, redlock.WithClock(clock.Runtime()))...)
 	require.NoError(t, err)
 	t.Cleanup(func() { client.Close() })
 	return client

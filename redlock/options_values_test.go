@@ -15,6 +15,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorumlock/quorumlock/internal/inject"
+	"github.com/quorumlock/quorumlock/internal/keyspace"
 	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -72,7 +74,7 @@ func TestAcquireTruncatesTheTTLToWholeMilliseconds(t *testing.T) {
 func TestAcquireFailsWithoutRandomNumbers(t *testing.T) {
 	m := newMemoryMasters(5)
 
-	_, err := m.client(t, redlock.WithRandom(strings.NewReader("too short"))).TryAcquire(t.Context(), "lock")
+	_, err := m.client(t, inject.WithRandom(strings.NewReader("too short"))).TryAcquire(t.Context(), "lock")
 
 	require.ErrorIs(t, err, io.ErrUnexpectedEOF)
 	assertNothingSent(t, m)
@@ -249,8 +251,8 @@ func TestDefaultOwnerIsHostAndPID(t *testing.T) {
 
 	m, _ := lockInMemory(t)
 
-	assert.Equal(t, fmt.Sprint(host, ":", os.Getpid()), redlock.OwnerOf(m.get("lock")[0]))
-	assert.Empty(t, redlock.OwnerOf("some other value"), "the owner of a foreign value")
+	assert.Equal(t, fmt.Sprint(host, ":", os.Getpid()), keyspace.OwnerOf(m.get("lock")[0]))
+	assert.Empty(t, keyspace.OwnerOf("some other value"), "the owner of a foreign value")
 }
 
 // Each pause is random, up to a limit that doubles from min to max. So the test checks that no pause exceeds its

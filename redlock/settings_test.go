@@ -37,7 +37,7 @@ func TestCallsLeaveTheClientSettingsUnchanged(t *testing.T) {
 				for i := range 5 {
 					masters = append(masters, countingMaster{fake.New(i+1, &offers.mu, time.Now), offers})
 				}
-				client, err := NewOver(masters, append(test.opts, WithClock(clock.Runtime()))...)
+				client, err := newOver(masters, append(test.opts, WithClock(clock.Runtime()))...)
 				require.NoError(t, err)
 				defer client.Close()
 				before := *client.settings

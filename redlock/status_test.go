@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/fake"
+	"github.com/quorumlock/quorumlock/internal/keyspace"
 	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
@@ -325,7 +326,7 @@ func TestStatusNamesEachKindOfHolder(t *testing.T) {
 			assert.Equal(t, want.revoked, h.Revoked)
 			assert.Equal(t, !want.irrevocable, h.Revocable())
 			if want.kind == redlock.HolderExclusive {
-				assert.Equal(t, want.shown, redlock.OwnerOf(m.get(name)[4]))
+				assert.Equal(t, want.shown, keyspace.OwnerOf(m.get(name)[4]))
 			}
 		})
 	}

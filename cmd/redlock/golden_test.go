@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorumlock/quorumlock/internal/inject"
 	"github.com/quorumlock/quorumlock/internal/testenv/golden"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
@@ -114,7 +115,7 @@ func addSentinelExamples(reports map[string]printer, group redlock.MasterHealth)
 func addLockExamples(t *testing.T, reports map[string]printer) {
 	time.Sleep(time.Until(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)))
 	random := rand.NewChaCha8([32]byte{}) // chooses the slots
-	locks := redlocktest.New(t, redlock.WithTTL(time.Minute), redlock.WithRandom(random))
+	locks := redlocktest.New(t, redlock.WithTTL(time.Minute), inject.WithRandom(random))
 	acquire := func(owner, name string, opts ...redlock.Option) {
 		_, err := locks.NewClient(redlock.WithOwner(owner)).TryAcquire(t.Context(), name, opts...)
 		require.NoError(t, err)

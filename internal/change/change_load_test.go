@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/fake"
+	"github.com/quorumlock/quorumlock/internal/inject"
 	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -117,7 +118,7 @@ func (c *fakeCluster) connect(s Setup) *redlock.Client {
 		links = append(links, c.link(c.masters[i], delay))
 	}
 
-	client, err := redlock.NewOver(links, redlock.WithQuorum(s.Quorum), redlock.WithClock(clock.Runtime()))
+	client, err := inject.NewOver(links, redlock.WithQuorum(s.Quorum), redlock.WithClock(clock.Runtime()))
 	require.NoError(c.t, err)
 	return client
 }

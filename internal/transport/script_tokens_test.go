@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/inject"
 	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -242,7 +243,7 @@ func (h *history) useLock(t *testing.T) (token redlock.Token, granted bool) {
 	if h.client == nil {
 		var err error
 		masters := []transport.Master{h.masters[0], h.masters[1], h.masters[2]}
-		h.client, err = redlock.NewOver(masters, redlock.WithClock(h), redlock.WithRandom(h))
+		h.client, err = inject.NewOver(masters, redlock.WithClock(h), inject.WithRandom(h))
 		require.NoError(t, err)
 	}
 	const barelyTolerated = transport.Tolerance - 100*time.Millisecond

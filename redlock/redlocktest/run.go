@@ -10,9 +10,9 @@ import (
 	"sync"
 
 	"github.com/quorumlock/quorumlock/internal/fake"
+	"github.com/quorumlock/quorumlock/internal/testhook"
 	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock"
-	"github.com/quorumlock/quorumlock/redlock/internal/testhook"
 )
 
 // A run is a single execution of a schedule or serial order. The test goroutine decides when each

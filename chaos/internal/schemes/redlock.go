@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/internal/inject"
 	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -94,7 +95,7 @@ func redlockScheme(name, about string, masters int, options ...func(ttl time.Dur
 func openRedlock(env chaos.Env, share chaos.Share, options ...redlock.Option) (chaos.Locker, error) {
 	opts := []redlock.Option{
 		redlock.WithClock(env.Clock),
-		redlock.WithRandom(env.Random),
+		inject.WithRandom(env.Random),
 		redlock.WithTTL(env.TTL),
 		redlock.WithOwner("client " + env.Client),
 		redlock.WithMasterTimeout(MasterTimeout(env.TTL, env.Doublings)),
@@ -106,7 +107,7 @@ func openRedlock(env chaos.Env, share chaos.Share, options ...redlock.Option) (c
 	}
 	trace.Refused = func(string, error) {} // otherwise Lead would log the faults of each run
 	opts = append(opts, redlock.WithTrace(trace))
-	c, err := redlock.NewOver(env.Masters, opts...)
+	c, err := inject.NewOver(env.Masters, opts...)
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/check"
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/inject"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
@@ -224,11 +225,11 @@ func (j *jobs) connectAll() {
 func (j *jobs) open(c *worker) {
 	options := append([]redlock.Option{
 		redlock.WithClock(&c.clock),
-		redlock.WithRandom(c.random),
+		inject.WithRandom(c.random),
 		redlock.WithOwner(c.name),
 	}, j.Options...)
 	var err error
-	if c.locks, err = redlock.NewOver(c.masters(), options...); err != nil {
+	if c.locks, err = inject.NewOver(c.masters(), options...); err != nil {
 		panic("sim: " + err.Error())
 	}
 }

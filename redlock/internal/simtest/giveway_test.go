@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/internal/change"
+	"github.com/quorumlock/quorumlock/internal/keyspace"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/internal/simtest/internal/plan"
 	"github.com/quorumlock/quorumlock/redlock/internal/simtest/internal/world"
@@ -306,7 +307,7 @@ func (s *situation) assertKeepsLockBeside(own, other change.Setup) {
 	sample := s.hold(neighbor, name)
 	time.Sleep(late)
 	value := fmt.Sprint(s.Masters[other.Masters[0][0]-'A'].Do("GET", name))
-	require.Equal(s, neighbor.String(), redlock.OwnerOf(value))
+	require.Equal(s, neighbor.String(), keyspace.OwnerOf(value))
 	require.NoError(s, sample.Release(s.ctx))
 	time.Sleep(late)
 	s.Masters[own.Masters[0][0]-'A'].Do("SET", name, value, "PX", "60000")

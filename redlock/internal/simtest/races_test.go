@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorumlock/quorumlock/internal/keyspace"
 	"github.com/quorumlock/quorumlock/internal/simredis"
 	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -250,7 +251,7 @@ func TestRepairGivesUpOnARivalThatStays(t *testing.T) {
 // This excludes the reads with which a client finds out whether a rival has other masters.
 func (s *situation) countRequestsOfOwner(master int, owner string) *atomic.Int64 {
 	requests := new(atomic.Int64)
-	isOwnersValue := func(word string) bool { return redlock.OwnerOf(word) == owner }
+	isOwnersValue := func(word string) bool { return keyspace.OwnerOf(word) == owner }
 	s.Masters[master].Ran = func(_ *simredis.Link, words []string, _ any) {
 		if slices.ContainsFunc(words, isOwnersValue) {
 			requests.Add(1)

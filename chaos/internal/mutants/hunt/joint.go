@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorumlock/quorumlock/internal/keyspace"
 	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -91,7 +92,7 @@ func (c *waiter) checkEntries(delay time.Duration) {
 		}
 		for master := range masterCount {
 			for _, e := range c.peek(master, t.lock).entries {
-				if redlock.OwnerOf(e.value) == c.jointOwner() && !c.heldValues()[e.value] {
+				if keyspace.OwnerOf(e.value) == c.jointOwner() && !c.heldValues()[e.value] {
 					t.violated(tidiness, "master %c keeps %q after its last reader", 'A'+master, e.value)
 				}
 			}

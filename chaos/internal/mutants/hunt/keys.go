@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/internal/sim"
+	"github.com/quorumlock/quorumlock/internal/keyspace"
 	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -126,7 +127,7 @@ func (c *waiter) checkLeftovers(ended *call) {
 			k := c.peek(master, t.lock)
 			for _, e := range k.entries {
 				holds := held >= 0 && (t.holds[held].Slot() == e.slot || !t.search.faultFree)
-				if redlock.OwnerOf(e.value) == ended.owner && !holds || idle && c.isTicket(e.value) {
+				if keyspace.OwnerOf(e.value) == ended.owner && !holds || idle && c.isTicket(e.value) {
 					t.violated(tidiness, "master %c keeps %q in slot %d after %s",
 						'A'+master, e.value, e.slot, ended.owner)
 				}

@@ -8,6 +8,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/check"
 	"github.com/quorumlock/quorumlock/chaos/internal/sim"
+	"github.com/quorumlock/quorumlock/internal/inject"
 	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -78,7 +79,7 @@ func (t *trial) scheme() chaos.Scheme {
 		}
 		opts := []redlock.Option{
 			redlock.WithClock(env.Clock),
-			redlock.WithRandom(env.Random),
+			inject.WithRandom(env.Random),
 			redlock.WithTTL(cmp.Or(t.search.lease, env.TTL)),
 			redlock.WithOwner("client " + env.Client),
 		}
@@ -95,7 +96,7 @@ func (t *trial) scheme() chaos.Scheme {
 			opts = append(opts, redlock.WithAutoExtend(t.search.extend))
 		}
 		var err error
-		w.client, err = redlock.NewOver(w.masters(), opts...)
+		w.client, err = inject.NewOver(w.masters(), opts...)
 		if t.search.errors {
 			w.requestBrokenLock()
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/internal/keyspace"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -161,5 +162,5 @@ func (w *watch) lastGrantOf(c *call) *grant {
 	if c.retention > 0 {
 		return w.lastAsked[c.retention]
 	}
-	return w.lastAttempt(func(g *grant) bool { return redlock.OwnerOf(g.Value) == c.owner })
+	return w.lastAttempt(func(g *grant) bool { return keyspace.OwnerOf(g.Value) == c.owner })
 }

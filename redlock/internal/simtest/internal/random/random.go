@@ -34,7 +34,7 @@ func OneOf[T any](source interface{ IntN(int) int }, values ...T) T {
 	return values[source.IntN(len(values))]
 }
 
-// Read implements io.Reader, for redlock.WithRandom.
+// Read implements io.Reader, for inject.WithRandom.
 func (s *Source) Read(p []byte) (int, error) {
 	for i := range p {
 		p[i] = byte(s.IntN(256))

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/internal/transport"
-	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/internal/simtest/internal/plan"
 )
 
@@ -96,7 +95,6 @@ func (r *recorder) checkKeyTTL(master int, key, value string, life time.Duration
 		return
 	}
 
-	r.coverage.countUse(redlock.OwnerOf)
 	owner, known := r.owners.Load(ownerOf(value))
 	if !known { // a counter, a reservation, or the lock of another library
 		return

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorumlock/quorumlock/internal/keyspace"
 	"github.com/quorumlock/quorumlock/internal/transport"
-	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // This file reads the masters' keys for the checkers, without a request on the network.
@@ -26,7 +26,7 @@ func holdersIn(text string) (values []string) {
 }
 
 // ownerOf returns the owner in a holder's value.
-func ownerOf(value string) string { return redlock.OwnerOf(transport.Unsuffixed(value)) }
+func ownerOf(value string) string { return keyspace.OwnerOf(transport.Unsuffixed(value)) }
 
 // keyTTL returns how much longer a master keeps an owner's key or reader entry, or 0 if it has none.
 func (r *recorder) keyTTL(master int, key, owner string) time.Duration {

@@ -44,9 +44,8 @@ func (r *run) newProcess(c *plan.ClientSpec) *process {
 	newClient := use(r, redlock.New)
 	if c.NoMessages {
 		newClient = world.NewWithoutMessages
-		r.coverage.countUse(redlock.NewOver)
 	}
-	r.coverage.countUse(redlock.WithClock, redlock.WithRandom) // the world adds these options
+	r.coverage.countUse(redlock.WithClock) // the world adds this option
 	p.Client = r.ConnectWith(newClient, c.Trips, plan.GoRedisOptions[c.GoRedis], r.clientOptions(c)...)
 	p.LocalClock.Step(c.Clock.Ahead)
 	r.Must(p.LocalClock.SetRate(1 + c.Clock.Drift))

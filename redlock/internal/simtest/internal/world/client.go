@@ -9,6 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/inject"
 	"github.com/quorumlock/quorumlock/internal/simredis"
 	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -44,7 +45,7 @@ func NewWithoutMessages(connections []redis.UniversalClient, opts ...redlock.Opt
 	for i, connection := range connections {
 		masters = append(masters, struct{ transport.Master }{transport.NewRedis(connection, i+1)})
 	}
-	return redlock.NewOver(masters, opts...)
+	return inject.NewOver(masters, opts...)
 }
 
 // ConnectWith is like Connect, but creates the client with newClient.
@@ -63,7 +64,7 @@ func (w *World) ConnectWith(
 
 	defaults := []redlock.Option{
 		redlock.WithClock(c.LocalClock),
-		redlock.WithRandom(w.Source),
+		inject.WithRandom(w.Source),
 		redlock.WithOwner(c.String()),
 	}
 	var err error
