@@ -21,7 +21,7 @@ func (g *grant) markFailed(atLeast time.Duration) {
 	if atLeast == 0 {
 		return
 	}
-	holdUntilThen := g.claim.core.since(g.claim.start) + atLeast
+	holdUntilThen := g.claim.core.Since(g.claim.start) + atLeast
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.minHold = max(g.minHold, holdUntilThen)

@@ -38,7 +38,7 @@ func (r *round) delayOf(master int, reply *transport.Reply) (delay rejoin.Delay)
 	if report == nil || reply.Err != nil || report.Cached && !r.Report {
 		return delay
 	}
-	exchange := rejoin.Exchange{Sent: r.start.Boot, Received: r.core.clock.Now().Boot}
+	exchange := rejoin.Exchange{Sent: r.start.Boot, Received: r.core.Clock.Now().Boot}
 	if !r.Report {
 		r.core.history.Note(master, report, exchange)
 		return delay
@@ -71,7 +71,7 @@ func (c *contest) confirmsHolders(failed *attempt) bool {
 	if c.seenHolders == nil {
 		return false
 	}
-	c.client.core.sleep(c.ctx, c.client.core.reservation())
+	c.core.Sleep(c.ctx, c.core.reservation())
 	return true
 }
 
@@ -143,7 +143,7 @@ func (a *attempt) review(ctx context.Context, err error) error {
 		return err
 	}
 	if !r.core.awaitedReports.Load() && !decide(r, r.hasAllEvidence) {
-		r.wait(ctx, waitPolicy{decided: r.hasAllEvidence, within: r.core.since(r.start) + firstReportWait})
+		r.wait(ctx, waitPolicy{decided: r.hasAllEvidence, within: r.core.Since(r.start) + firstReportWait})
 		r.core.awaitedReports.Store(ctx.Err() == nil)
 	}
 	if !decide(r, r.isReviewed) { // a needless wait would reset r.TimedOut
@@ -226,7 +226,7 @@ func (e overruledError) Unwrap() (causes []error) {
 // Start, and a restart between Start and the first lock is recognized.
 func (c *Client) noteCheckedReport(master int) {
 	if checked := redisServers(c)[master].TakeCheckedReport(); checked != nil {
-		now := c.core.clock.Now().Boot
+		now := c.core.Clock.Now().Boot
 		exchange := rejoin.Exchange{Sent: now - time.Since(checked.Sent), Received: now - time.Since(checked.Received)}
 		c.core.history.Note(master, &checked.Report, exchange)
 	}
@@ -235,10 +235,10 @@ func (c *Client) noteCheckedReport(master int) {
 func init() {
 	rejoin.Standings = func(client any) []rejoin.Standing {
 		c := client.(*Client)
-		all := make([]rejoin.Standing, c.core.masters.Len())
+		all := make([]rejoin.Standing, c.core.Masters.Len())
 		for master := range all {
-			all[master] = c.core.history.Standing(master, c.core.clock.Now().Boot, c.settings.ttlWithoutHold())
-			if c.settings.trustsMasters {
+			all[master] = c.core.history.Standing(master, c.core.Clock.Now().Boot, c.core.settings.ttlWithoutHold())
+			if c.core.settings.trustsMasters {
 				all[master].Delay = rejoin.Delay{}
 			}
 		}

@@ -40,11 +40,11 @@ func TestCallsLeaveTheClientSettingsUnchanged(t *testing.T) {
 				client, err := newOver(masters, append(test.opts, WithClock(clock.Runtime()))...)
 				require.NoError(t, err)
 				defer client.Close()
-				before := *client.settings
+				before := *client.core.settings
 
 				test.call(t, client, offers)
 
-				assert.Equal(t, before, *client.settings)
+				assert.Equal(t, before, *client.core.settings)
 			})
 		})
 	}
