@@ -71,7 +71,7 @@ func (c *contest) confirmsHolders(failed *attempt) bool {
 	if c.seenHolders == nil {
 		return false
 	}
-	c.core.Sleep(c.ctx, c.core.reservation())
+	c.core.Sleep(c.ctx, c.core.handovers.Reservation())
 	return true
 }
 
