@@ -120,3 +120,7 @@ func (v Vote) MayHaveKey() bool { return v.Answer != Held || v.Stray }
 func BacksLease(op transport.Op) bool {
 	return op == transport.OpAcquire || op == transport.OpConfirm || op == transport.OpExtend || op == transport.OpSkip
 }
+
+// WithoutGrant reports whether the master replied but did not grant the request, because it holds
+// another client's key or lacks this client's key or token.
+func (v Vote) WithoutGrant() bool { return v.Refused() || v.Lacks() }

@@ -1,4 +1,4 @@
-package redlock
+package round
 
 import (
 	"testing"
@@ -10,11 +10,11 @@ import (
 
 // The caller reads the overruled votes without the round's mutex, while further replies arrive.
 func TestOverruledRoundKeepsItsOwnVotes(t *testing.T) {
-	r := new(round)
+	r := new(Round)
 	r.Ballot = vote.NewBallot(&r.Request, 3, make([]vote.Vote, 5))
 	r.Veto(3, "a holder with another list")
 
-	overruled := r.overruled()
+	overruled := Decide(r, r.overruled)
 	r.Veto(4, "a later reply")
 
 	assert.True(t, overruled.Votes[3].Vetoes())
