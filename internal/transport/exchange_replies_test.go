@@ -187,14 +187,14 @@ func TestLookGivesEachCallItsOwnReply(t *testing.T) {
 func TestReadKeepsTheServerOfAnEarlierSuccess(t *testing.T) {
 	former, current := serverOf("1"), serverOf("2")
 	part := unsentBatch(Request{Op: OpExtend}, Request{Op: OpExtend}, Request{Op: OpExtend})
-	part[1].Reply = Reply{Token: 7, Server: former}
+	part[1].Reply = Reply{Status: Done, Token: 7, Server: former}
 	w := &worker{conn: &connection{server: current}, lastServer: current}
 
 	const doneWithToken5, gone = "5", "G"
 	w.read(doneWithToken5+"\n"+gone+"\n"+gone, part, noRecentReports)
 
-	assert.Equal(t, Reply{Token: 5, Server: current}, part[0].Reply)
-	assert.Equal(t, Reply{Token: 7, Server: former}, part[1].Reply)
+	assert.Equal(t, Reply{Status: Done, Token: 5, Server: current}, part[0].Reply)
+	assert.Equal(t, Reply{Status: Done, Token: 7, Server: former}, part[1].Reply)
 	assert.Equal(t, Reply{Status: Gone, Server: current}, part[2].Reply)
 }
 

@@ -431,11 +431,12 @@ func (path *simulatedPath) carry(q Queue) {
 	path.inFlight++
 	path.maxInFlight = max(path.maxInFlight, path.inFlight)
 	path.clock.AfterFunc(path.delay(), func() {
-		for _, call := range batch {
-			path.requireInOrder(path.arrived, call.Request)
+		for i := range batch {
+			path.requireInOrder(path.arrived, batch[i].Request)
+			batch[i].Reply = Reply{Status: Done}
 		}
 		if path.fails() {
-			batch[0].Reply.Err = errNotSent
+			batch[0].Reply = Reply{Err: errNotSent}
 		}
 		path.clock.AfterFunc(path.delay(), func() {
 			path.inFlight--

@@ -117,7 +117,7 @@ func (w *worker) addLook(pipe redis.Pipeliner, call *Call) (setReply func()) {
 		last := redis.NewIntCmd(w.ctx, append([]any{"eval", lastSlotScript, len(keys)}, keys...)...)
 		last.SetFirstKeyPos(3)
 		pipe.Process(w.ctx, last)
-		return func() { call.Reply = Reply{Token: last.Val(), Err: last.Err()} }
+		return func() { call.Reply = Reply{Status: Done, Token: last.Val(), Err: last.Err()} }
 	}
 	text := pipe.Get(w.ctx, call.Value)
 	life := redis.NewIntCmd(w.ctx, "pttl", call.Value)
@@ -142,7 +142,7 @@ func (w *worker) addTime(pipe redis.Pipeliner, name string) *redis.TimeCmd {
 func lookReply(text *redis.StringCmd, life *redis.IntCmd) Reply {
 	const gone, lasting = -2, -1 // special PTTL results
 	const longest = 1 << 43      // milliseconds; much more would overflow a time.Duration
-	reply := Reply{Holder: text.Val(), Err: text.Err()}
+	reply := Reply{Status: Done, Holder: text.Val(), Err: text.Err()}
 	switch {
 	case errors.Is(text.Err(), redis.Nil) || life.Val() == gone:
 		return Reply{Status: Gone}

@@ -23,25 +23,35 @@ func TestLookReplyCombinesAKeysValueAndTTL(t *testing.T) {
 	}{
 		{name: "no key", get: redis.NewStringResult("", redis.Nil), pttl: pttl(250), want: Reply{Status: Gone}},
 		{name: "expired in between", get: holder, pttl: pttl(missing), want: Reply{Status: Gone}},
-		{name: "an expiry", get: holder, pttl: pttl(250), want: Reply{Holder: "holder", Quiet: 250 * time.Millisecond}},
-		{name: "no expiry", get: holder, pttl: pttl(persistent), want: Reply{Holder: "holder", Quiet: clock.Forever}},
+		{
+			name: "an expiry",
+			get:  holder,
+			pttl: pttl(250),
+			want: Reply{Status: Done, Holder: "holder", Quiet: 250 * time.Millisecond},
+		},
+		{
+			name: "no expiry",
+			get:  holder,
+			pttl: pttl(persistent),
+			want: Reply{Status: Done, Holder: "holder", Quiet: clock.Forever},
+		},
 		{
 			name: "PTTL is denied",
 			get:  holder,
 			pttl: redis.NewIntResult(0, errNoKeyAccess),
-			want: Reply{Holder: "holder", Quiet: UnknownLife},
+			want: Reply{Status: Done, Holder: "holder", Quiet: UnknownLife},
 		},
 		{
 			name: "PTTL is renamed",
 			get:  holder,
 			pttl: redis.NewIntResult(0, scriptError("ERR unknown command 'pttl'")),
-			want: Reply{Holder: "holder", Quiet: UnknownLife, Token: 1},
+			want: Reply{Status: Done, Holder: "holder", Quiet: UnknownLife, Token: 1},
 		},
 		{
 			name: "another type",
 			get:  redis.NewStringResult("", wrongType),
 			pttl: pttl(1000),
-			want: Reply{Err: wrongType, Quiet: time.Second},
+			want: Reply{Status: Done, Err: wrongType, Quiet: time.Second},
 		},
 	}
 	for _, tt := range tests {

@@ -125,7 +125,8 @@ func TestSettleRecordsTheMastersLatencyAndTime(t *testing.T) {
 	m.send(Request{Name: "a", Op: OpRelease, Timeout: time.Second})
 	m.send(Request{Name: "b", Op: OpAcquire, Timeout: time.Second})
 	batch, _ := m.ready[0].Take()
-	batch[1].Reply.Time = shown
+	batch[0].Reply = Reply{Status: Done}
+	batch[1].Reply = Reply{Status: Done, Time: shown}
 	m.clock.Advance(roundTrip)
 	m.ready[0].Settle()
 
@@ -225,7 +226,7 @@ func TestGatherReturnsAtTheLastReplyOrTheTimeout(t *testing.T) {
 				began := time.Now()
 
 				replies := masters.Gather(t.Context(), timeout, tt.requests, func(i int, to Receiver) {
-					time.AfterFunc(time.Duration(i+1)*time.Second, func() { to.Receive(0, Reply{}) })
+					time.AfterFunc(time.Duration(i+1)*time.Second, func() { to.Receive(0, Reply{Status: Done}) })
 				})
 
 				assert.Equal(t, tt.wantDuration, time.Since(began))

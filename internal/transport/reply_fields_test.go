@@ -32,13 +32,13 @@ func TestParseReadsEachFieldOfAReply(t *testing.T) {
 			name:    "token and time",
 			request: Request{Op: OpAcquire},
 			text:    "17\n5 6 7",
-			want:    Reply{Token: 17, Time: 5_000_006},
+			want:    Reply{Status: Done, Token: 17, Time: 5_000_006},
 		},
 		{
 			name:    "token and uptime",
 			request: Request{Op: OpExtend, Uptime: true},
 			text:    "17\n5 6 7",
-			want:    Reply{Token: 17, Uptime: 7 * time.Second},
+			want:    Reply{Status: Done, Token: 17, Uptime: 7 * time.Second},
 		},
 		{
 			name:    "error",
@@ -59,7 +59,7 @@ func TestParseReadsEachFieldOfAReply(t *testing.T) {
 			name:    "free slot",
 			request: anySlot,
 			text:    "S0\t\trival\t19\n0 0 0",
-			want:    Reply{Token: 19, Survey: &Survey{Offered: 0, Holders: []string{"", "rival"}}},
+			want:    Reply{Status: Done, Token: 19, Survey: &Survey{Offered: 0, Holders: []string{"", "rival"}}},
 		},
 		{
 			name:    "no free slot",

@@ -20,7 +20,7 @@ func TestRouteKeepsALockOnItsShardWhileCallsArePending(t *testing.T) {
 	s.loaded.Store(true)
 	route := func() (shard string, reply func()) {
 		call := Call{Request: &Request{Name: "lock"}, receiver: receiverFunc(func(Reply) {})}
-		return s.route(&call), func() { call.receiver.Receive(0, Reply{}) }
+		return s.route(&call), func() { call.receiver.Receive(0, Reply{Status: Done}) }
 	}
 
 	shard, replyToFirst := route()

@@ -28,7 +28,7 @@ const (
 
 // These are a master's possible replies.
 var (
-	done    = transport.Reply{}                       // granted or extended
+	done    = transport.Reply{Status: transport.Done} // granted or extended
 	held    = transport.Reply{Status: transport.Held} // another client has the key
 	gone    = transport.Reply{Status: transport.Gone} // the client's key no longer exists
 	timeout = transport.Reply{Err: os.ErrDeadlineExceeded}

@@ -9,7 +9,7 @@ import (
 // This file mirrors scripts/batch.lua, decode.lua and run.lua: it decodes a request and dispatches
 // it by lock kind. The fast path in plain.lua does not affect results, so the model omits it.
 
-// A reply is a master's answer. The zero value is a success, with status Done.
+// A reply is a master's answer.
 type reply = transport.Reply
 
 // A request is a [transport.Request] that a store is executing. Its fields correspond to those

@@ -80,7 +80,7 @@ func (r *request) setCounter(counted transport.Token) reply {
 		stored.expires = r.nowMs + ttl
 	}
 	stored.leadingZero = forever || ttl > (24*time.Hour).Milliseconds() // see set_counter in grant.lua
-	return r.set(stored, reply{Token: counted})
+	return r.set(stored, reply{Status: transport.Done, Token: counted})
 }
 
 // counterTTL returns the counter's new TTL in milliseconds: the request's retention or the current

@@ -113,7 +113,7 @@ func (r *request) passOn() reply {
 	case !r.wake:
 		r.withdraw()
 	case r.handOver():
-		return reply{Token: 1} // see [transport.Reply.HandedOver]
+		return reply{Status: transport.Done, Token: 1} // see [transport.Reply.HandedOver]
 	}
-	return reply{}
+	return success
 }

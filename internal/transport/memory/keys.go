@@ -17,6 +17,9 @@ type serverError string
 func (e serverError) Error() string { return string(e) }
 func (serverError) RedisError()     {}
 
+// success is the reply to a request that the master carried out, if there is nothing to add.
+var success = reply{Status: transport.Done}
+
 // gone is the reply for a key that does not exist.
 var gone = reply{Status: transport.Gone}
 
@@ -100,7 +103,7 @@ func (r *request) replace(key, value string) {
 
 // look answers a [transport.LookRequest] with the value and TTL of key.
 func (r *request) look(key string) reply {
-	seen := reply{Quiet: clock.Forever, Time: r.now}
+	seen := reply{Status: transport.Done, Quiet: clock.Forever, Time: r.now}
 	e := r.keys.find(key, r.nowMs)
 	if e == nil {
 		return reply{Status: transport.Gone, Time: r.now}
@@ -122,8 +125,8 @@ func (r *request) lastSlot(slots int) reply {
 	for slot := slots - 1; slot > 0; slot-- {
 		key := transport.SlotKey(r.Name, slot)
 		if r.read(key) != nil || r.read(transport.CounterKey(key)) != nil {
-			return reply{Token: transport.Token(slot), Time: r.now}
+			return reply{Status: transport.Done, Token: transport.Token(slot), Time: r.now}
 		}
 	}
-	return reply{Time: r.now}
+	return reply{Status: transport.Done, Time: r.now}
 }

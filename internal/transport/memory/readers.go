@@ -133,7 +133,7 @@ func (r readers) allowWrites() {
 // removeEntry removes the client from a list that contains other readers.
 func (r readers) removeEntry(list readerList) reply {
 	list.ownExpiry = time.Time{}
-	return r.writeList(list, reply{})
+	return r.writeList(list, success)
 }
 
 // asRevoked returns a copy of the request that acts on the revoked form of the client's entry. To
@@ -429,7 +429,7 @@ func (r readers) keepPriority(list readerList) time.Duration {
 		return left - priorityDue
 	}
 	list.Gate = r.time().Add(priorityTTL)
-	r.writeList(list, reply{})
+	r.writeList(list, success)
 	return priorityTTL - priorityDue
 }
 
@@ -445,7 +445,7 @@ func (r readers) wait() reply {
 	}
 	answer := r.request.wait()
 	if admitted {
-		return reply{}
+		return success
 	}
 	if list.exists && maxDelay > 0 {
 		answer.Quiet = max(0, min(answer.Quiet, maxDelay))

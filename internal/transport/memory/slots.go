@@ -184,7 +184,7 @@ func (r slots) wait() reply {
 	r.dropAllOverdue()
 	best, holders := r.survey()
 	if best != noSlot && r.rank(best) == reserved {
-		return report(best, holders, reply{})
+		return report(best, holders, success)
 	}
 	ahead := r.waitersAhead()
 	open, soonest := r.availability(ahead == 0)

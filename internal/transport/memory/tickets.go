@@ -85,7 +85,8 @@ func (r *request) reservedFor() string {
 func (r *request) reserve(ticket string, ttl time.Duration) {
 	if r.free() {
 		ttl += parseTicket(ticket).overdueTime
-		r.set(entry{key: r.key, text: transport.ReservedPrefix + ticket, expires: r.nowMs + ttl.Milliseconds()}, reply{})
+		e := entry{key: r.key, text: transport.ReservedPrefix + ticket, expires: r.nowMs + ttl.Milliseconds()}
+		r.set(e, success)
 	}
 }
 

@@ -118,20 +118,20 @@ func (r *request) futureTicket() (refusal reply, found bool) {
 // client how long it may sleep.
 func (r *request) wait() reply {
 	if r.reservedFor() == r.ticket {
-		return reply{}
+		return success
 	}
 	list := r.tickets()
 	if unrelatedData := list == nil && r.read(r.Waiters()) != nil; unrelatedData {
 		if r.free() {
-			return reply{}
+			return success
 		}
 		return r.refusal(r.key)
 	}
 	fresh := slices.Contains(list, r.ticket) && r.remaining(r.Waiters()) > (listTTL-listRenewal).Milliseconds()
 	list, isFirst := insertTicket(list, r.ticket)
-	unlisted := !fresh && failed(r.set(r.listEntry(list), reply{}))
+	unlisted := !fresh && failed(r.set(r.listEntry(list), success))
 	if r.free() && isFirst || r.mayTake() {
-		return reply{}
+		return success
 	}
 	refused := r.refusal(r.key)
 	if !r.free() && !unlisted {
@@ -155,5 +155,5 @@ func (r *request) leave() reply {
 		r.notify(r.tickets(), r.Name+transport.NextSuffix)
 	}
 	r.withdraw()
-	return reply{}
+	return success
 }

@@ -84,7 +84,7 @@ func mayWin(op transport.Op, wins func(*vote.Ballot) bool) func(masterSet) bool 
 		var o offers
 		for i := range o {
 			if hasBit(uint8(granted), i) {
-				o[i] = []transport.Reply{{Token: 1}}
+				o[i] = []transport.Reply{{Status: transport.Done, Token: 1}}
 			}
 		}
 		table[granted] = o.anyArrival(func(replies []vote.Reply) bool {
@@ -123,7 +123,7 @@ type counterPair struct {
 var tokenStep = cached(func(p counterPair) vote.Step {
 	replies := make([]vote.Reply, len(p.counters))
 	for i, n := range p.counters {
-		replies[i].Master, replies[i].Token = i, transport.Token(n)
+		replies[i].Master, replies[i].Status, replies[i].Token = i, transport.Done, transport.Token(n)
 		if p.confirms > 0 && n > p.confirms {
 			replies[i].Status = transport.Ahead
 		}
@@ -163,7 +163,7 @@ func (p pick) offers(grant func(n int) transport.Reply) *offers {
 var mayTakeSlot = cached(func(p pick) bool {
 	grantSlot := func(n int) transport.Reply {
 		survey := &transport.Survey{Offered: int16(n), Holders: make([]string, slotCount)}
-		return transport.Reply{Token: 1, Survey: survey}
+		return transport.Reply{Status: transport.Done, Token: 1, Survey: survey}
 	}
 	return p.offers(grantSlot).anyArrival(func(replies []vote.Reply) bool {
 		var choice vote.SlotChoice
@@ -174,7 +174,9 @@ var mayTakeSlot = cached(func(p pick) bool {
 
 // mayRead reports whether package vote may accept token p.n for a reader without a confirmation.
 var mayRead = cached(func(p pick) bool {
-	grantToken := func(n int) transport.Reply { return transport.Reply{Token: transport.Token(n)} }
+	grantToken := func(n int) transport.Reply {
+		return transport.Reply{Status: transport.Done, Token: transport.Token(n)}
+	}
 	return p.offers(grantToken).anyArrival(func(replies []vote.Reply) bool {
 		var choice vote.TokenChoice
 		limit := transport.Token(p.n) + 1 // tokens from here on are attributed to a faulty clock

@@ -205,7 +205,7 @@ type tally struct {
 // mayWin reports whether a client may win a round with the help of the faulty masters.
 // A faulty master helps most by granting, so that is the only arbitrary reply to try.
 func (c cluster) mayWin(round tally) (won bool) {
-	grant := []transport.Reply{{Token: 1}}
+	grant := []transport.Reply{{Status: transport.Done, Token: 1}}
 	correct, arbitrary := slices.Repeat(grant, round.grants), grant
 	c.anyBallot(transport.Request{Op: round.op}, correct, arbitrary, func(b *vote.Ballot) {
 		if round.op == transport.OpAcquire {

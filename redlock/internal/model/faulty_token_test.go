@@ -106,7 +106,7 @@ func (r roundReplies) withCounter(n uint8) transport.Reply {
 	if r.confirms > 0 && n > r.confirms {
 		return transport.Reply{Status: transport.Ahead, Token: transport.Token(n)}
 	}
-	return transport.Reply{Token: transport.Token(n)}
+	return transport.Reply{Status: transport.Done, Token: transport.Token(n)}
 }
 
 // ask makes client c send its acquire, by borrowing that step from the model of token_test.go.

@@ -47,7 +47,7 @@ func (states slotStates) replyOf(master int) Reply {
 			survey.Holders[slot] = clientValue(state)
 		}
 	}
-	r := Reply{Master: master, Reply: transport.Reply{Survey: survey}}
+	r := Reply{Master: master, Reply: transport.Reply{Status: transport.Done, Survey: survey}}
 	if survey.Offered < 0 {
 		r.Status = transport.Gone
 	}

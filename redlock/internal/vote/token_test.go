@@ -85,24 +85,24 @@ func TestChooseTokenForANewClientAvoidsAClockThatIsFarAhead(t *testing.T) {
 func TestChooseTokenComparesACounterWithItsOwnMastersTime(t *testing.T) {
 	const proposal = 100
 	tests := map[string]struct {
-		replies []transport.Reply
+		replies []Reply
 		want    transport.Token
 	}{
 		"all have added 1": {
-			replies: []transport.Reply{{Token: 201, Time: 300}, {Token: 201, Time: 310}, {Token: 201, Time: 320}},
+			replies: []Reply{grantAt(201, 300), grantAt(201, 310), grantAt(201, 320)},
 			want:    300,
 		},
 		"an older reply arrives first": {
-			replies: []transport.Reply{{Token: 100, Time: 110}, {Token: 201, Time: 310}, {Token: 201, Time: 300}},
+			replies: []Reply{grantAt(100, 110), grantAt(201, 310), grantAt(201, 300)},
 			want:    300,
 		},
 		"an older reply arrives last": {
-			replies: []transport.Reply{{Token: 201, Time: 300}, {Token: 201, Time: 310}, {Token: 100, Time: 110}},
+			replies: []Reply{grantAt(201, 300), grantAt(201, 310), grantAt(100, 110)},
 			want:    300,
 		},
 		// Of the replies with the largest counter, the earliest decides, and 201 is ahead of its 150.
 		"the counter is ahead of its master": {
-			replies: []transport.Reply{{Token: 100, Time: 300}, {Token: 201, Time: 150}, {Token: 201, Time: 310}},
+			replies: []Reply{grantAt(100, 300), grantAt(201, 150), grantAt(201, 310)},
 			want:    201,
 		},
 	}
@@ -110,7 +110,7 @@ func TestChooseTokenComparesACounterWithItsOwnMastersTime(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := newBallotOfFive(transport.Request{Token: proposal})
 			for master, reply := range tt.replies {
-				NoChoice{}.Count(b, Reply{Master: master, Reply: reply})
+				NoChoice{}.Count(b, Reply{Master: master, Reply: reply.Reply})
 			}
 
 			assert.Equal(t, Step{Action: Confirm, Token: tt.want}, ChooseToken(b))
@@ -119,7 +119,7 @@ func TestChooseTokenComparesACounterWithItsOwnMastersTime(t *testing.T) {
 }
 
 func TestChooseTokenAcceptsACounterThatIsMeantToBeBehindTheClocks(t *testing.T) {
-	reply := Reply{Reply: transport.Reply{Token: 200, Time: 300}}
+	reply := grantAt(200, 300)
 	requests := map[string]transport.Request{
 		"the masters took the proposal":     {Token: 200},
 		"the masters count without a clock": {Token: 0},
@@ -234,7 +234,7 @@ func TestTokenChoiceKeepsItsTokenOnceSettled(t *testing.T) {
 
 	choice.Settle()
 	for master := 2; master < 5; master++ { // a quorum grants another token, but too late
-		choice.Count(b, Reply{Master: master, Reply: transport.Reply{Token: 6}})
+		choice.Count(b, Reply{Master: master, Reply: transport.Reply{Status: transport.Done, Token: 6}})
 	}
 
 	assert.Equal(t, 1, b.Yes(), "grants among %+v", b.Votes)

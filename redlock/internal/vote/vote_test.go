@@ -47,7 +47,10 @@ func TestSlotChoiceCountsOneSlot(t *testing.T) {
 			wantKeys:   3,
 		},
 		"a survey lacks some slots": {
-			replies: []Reply{{Reply: transport.Reply{Survey: &transport.Survey{Holders: []string{""}}}}},
+			replies: []Reply{{Reply: transport.Reply{
+				Status: transport.Done,
+				Survey: &transport.Survey{Holders: []string{""}},
+			}}},
 		},
 		// A reply without a survey of the slots counts as a failure.
 		"the masters do not support slots": {
@@ -337,14 +340,19 @@ func withCounter(r Reply, counter transport.Token) Reply {
 }
 
 // grant is the reply of a master that carried out the request.
-func grant(counter transport.Token) Reply { return Reply{Reply: transport.Reply{Token: counter}} }
+func grant(counter transport.Token) Reply { return grantAt(counter, 0) }
+
+// grantAt is a grant from a master whose clock shows now.
+func grantAt(counter transport.Token, now int64) Reply {
+	return Reply{Reply: transport.Reply{Status: transport.Done, Token: counter, Time: now}}
+}
 
 // grantOwnTime is a grant whose counter is the master's own time.
-func grantOwnTime(now int64) Reply { return Reply{Reply: transport.Reply{Token: now, Time: now}} }
+func grantOwnTime(now int64) Reply { return grantAt(now, now) }
 
 // rejoining is a grant that does not count, because the master is still in its rejoin delay.
 func rejoining(counter transport.Token) Reply {
-	return Reply{Reply: transport.Reply{Token: counter}, Delay: rejoin.Delay{Left: time.Second}}
+	return Reply{Reply: grant(counter).Reply, Delay: rejoin.Delay{Left: time.Second}}
 }
 
 // counterAhead refuses a confirmation because the master's counter is above the token.
