@@ -12,7 +12,7 @@ import (
 )
 
 // Once too many workers are stuck in go-redis, a master sends no more batches. Their requests need an
-// explicit error, because the zero Reply means success.
+// error that names this cause.
 func TestRequestFailsIfItIsNotSent(t *testing.T) {
 	client := redis.NewClient(&redis.Options{Addr: testnet.UnusedAddr(t)})
 	defer client.Close()

@@ -15,10 +15,6 @@ func RunScript(batch []Call, eval func(keys, args []string) string) {
 		new(Masters).prepare(batch[i].Request)
 	}
 	keys, args := keysAndArgs(batch)
-
-	for i := range batch {
-		batch[i].Reply.Err = errNotSent // until parse finds its reply
-	}
 	parse(eval(keys, args), batch)
 }
 

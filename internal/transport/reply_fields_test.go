@@ -92,5 +92,5 @@ func TestStringNamesKnownAndUnknownValues(t *testing.T) {
 	assert.Equal(t, "Op(10)", (lastOp + 1).String())
 
 	assert.Equal(t, "ahead", Ahead.String())
-	assert.Equal(t, "Status(4)", (lastStatus + 1).String())
+	assert.Equal(t, "Status(5)", (lastStatus + 1).String())
 }

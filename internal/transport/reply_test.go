@@ -195,7 +195,7 @@ func evalOnFullServer(t *testing.T, text string, keys, args []string) string {
 func unsentBatch(requests ...Request) (batch []Call) {
 	for _, r := range requests {
 		r.Value = "value"
-		batch = append(batch, Call{Request: &r, Reply: Reply{Err: errNotSent}})
+		batch = append(batch, Call{Request: &r})
 	}
 	return batch
 }
