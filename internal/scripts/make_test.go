@@ -139,6 +139,7 @@ func runMake(t *testing.T, args ...string) string {
 		require.NoError(t, err)
 	}
 
+	args = append(args, "--no-print-directory") // make prints it if the tests themselves run under make
 	cmd := exec.CommandContext(t.Context(), testenv.Program(t, "make"), args...)
 	cmd.Dir = "../.."
 	cmd.Env = append(cmd.Environ(), "MAKEFLAGS=") // ignore the variables of an outer make
