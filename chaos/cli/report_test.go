@@ -19,7 +19,7 @@ func TestReportRefusesThePublishedPagesOfAShortRun(t *testing.T) {
 	require.NoError(t, report.Results{Meta: report.Meta{Short: true}, Cells: []report.Cell{heldCell}}.Save(short))
 
 	for _, args := range [][]string{{"report", short}, {"report", short, "--matrix"}, {"report", short, "--claims"}} {
-		assert.Regexp(t, "from a short run.* make .*chaos ALL=1$", errorOf(t, args...), args)
+		assert.Regexp(t, "from a short run.* make .*chaos ALL=1$", errorOf(t, args...), "%q", args)
 	}
 	assertExit(t, asExpected, "report", short, "--tables")
 	assertExit(t, asExpected, "report", short, "--html", filepath.Join(folder, pageFile))
