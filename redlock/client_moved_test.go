@@ -13,6 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/masters"
+	"github.com/quorumlock/quorumlock/internal/masters/masterstest"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -34,7 +36,8 @@ const plainClient, wrappedClient = false, true
 func withMovableHostName(
 	t *testing.T, wrap bool, test func(t testing.TB, client *redlock.Client, pointTo func(server int32)),
 ) {
-	c := startMasters(t, 2)
+	// Without an append-only file, a new second server would look like a restart of the first.
+	c := startCluster(t, masterstest.ProcessOrEmbedded(t), 2, masters.AOFEverysec)
 	synctest.Test(t, func(t *testing.T) {
 		var target atomic.Int32
 		o, err := redlock.ParseURL("redis://master.test")

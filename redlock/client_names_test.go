@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorumlock/quorumlock/internal/masters"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -199,7 +200,8 @@ type namedMaster struct {
 
 // withEachPool runs a test for each of poolOptions. The name leads to the first of two servers.
 func withEachPool(t *testing.T, test func(t testing.TB, m *namedMaster)) {
-	addrs := startServers(t, 2).addrs()
+	// Without an append-only file, a new second server would look like a restart of the first.
+	addrs := startCluster(t, masters.Process, 2, masters.AOFEverysec).addrs()
 	for name, change := range poolOptions {
 		t.Run(name, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T, network *virtualNetwork) {
