@@ -9,8 +9,8 @@ import (
 	"github.com/quorumlock/quorumlock/internal/checked"
 )
 
-// sightingLife is how long the client expects a master to show a misfit again. It is longer than any
-// pause between a waiter's polls.
+// sightingLife is how long the client expects a master to show a misfit again. It must be longer than
+// any pause between a waiter's polls, which is maxListPause in package redlock.
 const sightingLife = time.Minute
 
 // sightings records which masters have recently shown a misfit, on any lock.
