@@ -14,8 +14,9 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/fake"
+	"github.com/quorumlock/quorumlock/internal/inject"
+	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock"
-	"github.com/quorumlock/quorumlock/redlock/transport"
 )
 
 // A hold (see WithMinHold) keeps a lock taken for a minimum time after its grant, even if the holder
@@ -591,7 +592,7 @@ func (m *stallingMasters) client(
 		})
 	}
 
-	client, err := redlock.NewOver(all, append(opts, redlock.WithClock(clock.Runtime()))...)
+	client, err := inject.NewOver(all, append(opts, redlock.WithClock(clock.Runtime()))...)
 	require.NoError(t, err)
 	t.Cleanup(func() { client.Close() })
 	return client

@@ -12,8 +12,8 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/fake"
-	"github.com/quorumlock/quorumlock/redlock/transport"
-	"github.com/quorumlock/quorumlock/redlock/transport/memory"
+	"github.com/quorumlock/quorumlock/internal/transport"
+	"github.com/quorumlock/quorumlock/internal/transport/memory"
 )
 
 // A call without options of its own uses the client's settings, and not a copy. So a call that needs
@@ -37,14 +37,14 @@ func TestCallsLeaveTheClientSettingsUnchanged(t *testing.T) {
 				for i := range 5 {
 					masters = append(masters, countingMaster{fake.New(i+1, &offers.mu, time.Now), offers})
 				}
-				client, err := NewOver(masters, append(test.opts, WithClock(clock.Runtime()))...)
+				client, err := newOver(masters, append(test.opts, WithClock(clock.Runtime()))...)
 				require.NoError(t, err)
 				defer client.Close()
-				before := *client.settings
+				before := *client.core.settings
 
 				test.call(t, client, offers)
 
-				assert.Equal(t, before, *client.settings)
+				assert.Equal(t, before, *client.core.settings)
 			})
 		})
 	}

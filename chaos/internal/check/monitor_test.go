@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/quorumlock/quorumlock/clock"
-	"github.com/quorumlock/quorumlock/redlock/transport"
+	"github.com/quorumlock/quorumlock/internal/transport"
 )
 
 // A LeaseMonitor watches a client's requests and replies, and computes how long the client may
@@ -28,7 +28,7 @@ const (
 
 // These are a master's possible replies.
 var (
-	done    = transport.Reply{}                       // granted or extended
+	done    = transport.Reply{Status: transport.Done} // granted or extended
 	held    = transport.Reply{Status: transport.Held} // another client has the key
 	gone    = transport.Reply{Status: transport.Gone} // the client's key no longer exists
 	timeout = transport.Reply{Err: os.ErrDeadlineExceeded}

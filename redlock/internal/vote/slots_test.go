@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/quorumlock/quorumlock/redlock/transport"
+	"github.com/quorumlock/quorumlock/internal/transport"
 )
 
 // A lock with slots admits one holder per slot. In reply to a request for any slot, each master offers
@@ -47,7 +47,7 @@ func (states slotStates) replyOf(master int) Reply {
 			survey.Holders[slot] = clientValue(state)
 		}
 	}
-	r := Reply{Master: master, Reply: transport.Reply{Survey: survey}}
+	r := Reply{Master: master, Reply: transport.Reply{Status: transport.Done, Survey: survey}}
 	if survey.Offered < 0 {
 		r.Status = transport.Gone
 	}
