@@ -22,7 +22,7 @@ import (
 
 // A busy lock passes directly from one of our clients to the next, so another library's clients
 // would never find it free. To give them a chance, some releases leave a gap, which is a short
-// time in which our clients do not take the lock; see gap.go.
+// time in which our clients do not take the lock; see package gap.
 
 // A mixedFleet is a set of our clients that share one busy lock with the clients of another library.
 type mixedFleet struct {
