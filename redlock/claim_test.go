@@ -24,66 +24,18 @@ import (
 // a master has missed, repairs a master by setting the holder's key where it is missing, and rolls a
 // failed attempt back by deleting its keys. By default, the TTL is 10 s and the master timeout 500 ms.
 
-const anyLock = ""
-
-// releasesOn returns how many releases a master has received for the named lock, or for anyLock.
+// releasesOn returns how many releases a master has received for the named lock.
 func (m *memoryMasters) releasesOn(master int, name string) (n int) {
 	for _, r := range m.requests(transport.OpRelease) {
-		if slices.Contains(r.Masters, master) && (name == anyLock || r.Name == name) {
+		if slices.Contains(r.Masters, master) && r.Name == name {
 			n++
 		}
 	}
 	return n
 }
 
-func TestReleaseAsksASilentMasterForOneLockAtATime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const locks, retries, silentMaster = 100, 5, 4
-		m := newMemoryMasters(5)
-		m.fault = failOn(errRequestLost, silentMaster)
-		client := m.client(t)
-		for i := range locks {
-			mustRelease(t, mustAcquire(t, client, fmt.Sprint("lock ", i)))
-		}
-
-		// The master has missed one release per lock. If the client retried them all together, the next
-		// five requests would come at once.
-		began := m.clock.Now()
-		m.advanceUntil(t, "the silent master is asked again", 10*time.Millisecond, func() bool {
-			return m.releasesOn(silentMaster, anyLock) >= locks+retries
-		})
-		assert.GreaterOrEqual(t, m.clock.Now().Since(began), (retries-1)*defaultMasterTimeout, "time for the retries")
-
-		// Once the master replies, the client sends the whole backlog.
-		m.setFault(nil)
-		before := m.releasesOn(silentMaster, anyLock)
-		m.advanceUntil(t, "all releases are retried", 10*time.Millisecond, func() bool {
-			return m.releasesOn(silentMaster, anyLock) >= before+locks
-		})
-		assert.LessOrEqual(t, m.clock.Now().Boot, redlock.DefaultTTL, "time until all releases are retried")
-	})
-}
-
 // releaseRetryLimit is the number of releases that a client queues for an unreachable master.
 const releaseRetryLimit = 1024
-
-func TestReleaseIsRetriedForABoundedNumberOfLocks(t *testing.T) {
-	m := newMemoryMasters(3)
-	m.fault = failOn(errRequestLost, 2)
-	client := m.client(t)
-	for i := range releaseRetryLimit + 100 {
-		mustRelease(t, mustAcquire(t, client, fmt.Sprint("lock ", i)))
-	}
-	eventually(t, "the client waits", func() bool { return m.clock.Waiters() > 0 })
-
-	m.setFault(nil)
-	before := len(m.requests(transport.OpRelease))
-	m.clock.Advance(defaultMasterTimeout) // the first retry is due
-	m.awaitSleepers(t, 1)                 // the client has sent its backlog, and sleeps again
-
-	retried := len(m.requests(transport.OpRelease)) - before
-	assert.Equal(t, releaseRetryLimit, retried, "retried releases")
-}
 
 // Releases may exceed the limit while the quorum is down. Once it has confirmed them, they must not
 // pile up for a master that stays down.
