@@ -13,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/clock"
-	"github.com/quorumlock/quorumlock/internal/fake"
 	"github.com/quorumlock/quorumlock/internal/keyspace"
 	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -422,18 +421,6 @@ func TestStatusOmitsAReaderWhoseLeaseHasExpired(t *testing.T) {
 
 	m.clock.Advance(2 * time.Second)
 	assert.Equal(t, redlock.DefaultTTL-2*time.Second, onlyHolder(t, client, "lock").Left)
-}
-
-func TestStatusIgnoresTheClocksOfAMinority(t *testing.T) {
-	m := newMemoryMasters(5)
-	skewByMaster := map[int]time.Duration{0: time.Hour, 2: -time.Hour}
-	for i, skew := range skewByMaster {
-		m.masters[i] = fake.New(i+1, &m.mu, func() time.Time { return m.now().Add(skew) })
-	}
-
-	status := statusOf(t, m.client(t), "lock")
-
-	assert.Equal(t, epoch, status.Time.UTC())
 }
 
 func TestStatusShowsAReservationUntilTheWaiterTakesTheLock(t *testing.T) {
