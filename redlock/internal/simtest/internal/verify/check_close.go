@@ -143,7 +143,8 @@ func (r *recorder) checkGoroutines(limit allowedGoroutines) (found bool) {
 }
 
 // ourFunction matches the client's functions in a stack trace.
-var ourFunction = regexp.MustCompile(`/redlock(/transport|/diagnosis|/internal/queue|/internal/lease)?\.(\(\*\w+\)\.)?\w+`)
+var ourFunction = regexp.MustCompile(`/(redlock|redlock/diagnosis|internal/transport|redlock/internal/` +
+	`(queue|lease|link|round|handover|gap|resend|entry|overlap|otherlist|inspect))\.(\(\*\w+\)\.)?\w+`)
 
 // allStacks returns the stack traces of all goroutines.
 func allStacks() string {
