@@ -50,7 +50,8 @@ func TestDoctorShowsCachesWithoutAVote(t *testing.T) {
 	execute(c.env(), "doctor").assertExit(t, exitWarning, "1 of 3 masters is unavailable", evicted)
 
 	fillCache(t, c.masters[1])
-	execute(c.env(), "doctor", "--ttl=1h").assertExit(t, exitCritical, "is nearly full", "can vote in 1h0m0s",
+	// The watch has already begun when doctor prints the time left, so only its hours are certain.
+	execute(c.env(), "doctor", "--ttl=90m").assertExit(t, exitCritical, "is nearly full", "can vote in 1h",
 		"other servers", "--rejoin-delay 0", "only with a guard", "no locks for as long as it keeps evicting")
 	r := decodeJSON[report](t, execute(c.env(), "doctor", "--json"))
 	assert.Equal(t, "no quorum", r.Verdict)
