@@ -13,7 +13,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/mutants"
 )
 
-const simtest = root + "/redlock/simtest"
+const simtest = root + "/redlock/internal/simtest"
 
 // A judge is one of simtest's checkers. Its mutant shows that it can fail.
 func TestEachJudgeHasAMutant(t *testing.T) {
