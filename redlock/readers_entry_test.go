@@ -90,7 +90,7 @@ func TestAcquireDoesNotRestoreTheLostEntryOfAnotherReader(t *testing.T) {
 		m, client := clientInMemory(t, redlock.WithShared())
 		first := mustAcquire(t, client, "lock")
 		for _, master := range m.masters {
-			master.Expire("lock")
+			master.Expire("lock", master.Holders("lock"))
 		}
 
 		next := acquireAsync(t.Context(), client.TryAcquire, "lock")
