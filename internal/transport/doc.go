@@ -1,11 +1,10 @@
-// Package transport carries lock requests to the Redis masters and brings back their replies. It is
-// an implementation detail of package redlock, and most programs never import it. [NewRedis] adapts
-// a go-redis client to the [Master] interface; simulations and tests provide their own
-// implementations.
+// Package transport carries lock requests to the Redis masters and brings back their replies.
+// [NewRedis] adapts a go-redis client to the [Master] interface; simulations and tests provide their
+// own implementations.
 //
 // # The way of a request
 //
-//  1. The client passes a [Request] to [Masters.Send], which creates one [Call] per master.
+//  1. The client passes a [Request] to [Masters.Send] or a variant, which creates one [Call] per master.
 //  2. Each master's router picks a queue for the call. Most calls go to the main queue. Slow
 //     extensions, read-only requests ([OpLook]) and cluster shards get separate queues.
 //  3. The queue starts one of its lanes. A lane carries one batch of calls at a time and is the

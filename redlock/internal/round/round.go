@@ -1,6 +1,7 @@
-// Package round sends one request to the masters and counts their replies as votes. Every rule about
-// which replies count is applied in [Round.count], so a new rule for votes belongs there. Package vote
-// then decides what the votes mean, without a clock or I/O.
+// Package round sends one request to the masters and counts their replies as votes. [Round.count]
+// decides whether a reply counts, so a new rule for votes belongs there. Only a later reply's evidence
+// of data loss can withdraw a vote; see rejoin.go. Package vote then decides what the votes mean,
+// without a clock or I/O.
 //
 // A round knows nothing of locks, errors or traces. It tells its [Observer] what the caller, which
 // usually leaves once a quorum has answered, would otherwise miss.

@@ -7,7 +7,7 @@
 //
 // In a round, the client sends one request to all masters and collects the results in a [Ballot]:
 //
-//  1. Package redlock wraps each master's response or error in a [Reply]. If the same server has
+//  1. Package round wraps each master's response or error in a [Reply]. If the same server has
 //     already voted under another address ([Ballot.VotedAs]), the reply is treated as a failure.
 //  2. The round's [Choice] turns the reply into a [Vote]. For an ordinary lock, the vote is simply
 //     the master's answer. When masters grant different slots or admit a reader with different
