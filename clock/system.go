@@ -2,6 +2,7 @@ package clock
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 )
@@ -23,11 +24,18 @@ type system struct {
 	// tied to a single testing/synctest bubble.
 	signals sync.Pool
 
-	// mu guards pending and checking.
+	// created is when the clock was created, on the timers' clock.
+	created time.Time
+
+	// mu guards the fields below, and each wait's index. Every timer needs it, so its holder must be quick:
+	// if it allocates, it can be made to help the garbage collector while thousands of timers pile up.
 	mu sync.Mutex
 
-	// pending is the set of waits longer than checkInterval.
-	pending map[*systemTimer]struct{}
+	// pending holds the waits longer than checkInterval, in no order.
+	pending []*systemTimer
+
+	// origin is no later than any pending wait's origin, on either clock. See [system.readWithOrigin].
+	origin Reading
 
 	// checking is set while a call to check is scheduled.
 	checking bool
@@ -35,17 +43,41 @@ type system struct {
 
 // A systemTimer is a pending AfterFunc call. It runs f once d has elapsed since start.
 type systemTimer struct {
-	start Reading
-	d     time.Duration
-	f     func()
+	start, origin Reading
+	d             time.Duration
+	f             func()
 
 	// timer normally runs f. If check finds the wait overdue first, it stops timer and runs f
 	// itself.
 	timer *time.Timer
+
+	// index is the wait's position in system.pending, or one of the constants below.
+	index int
 }
 
+const notYetAdded, removed = -1, -2
+
 func newSystem(read func() Reading) *system {
-	return &system{read: read, pending: make(map[*systemTimer]struct{})}
+	return &system{read: read, created: time.Now()}
+}
+
+// readWithOrigin returns the current time, and the origin that results from going back by the timers'
+// time since s.created. The origin moves only in a suspend or a wall clock step, so a wait can be
+// overdue only if the origin has moved forward since its start. A pause between the two reads makes the
+// result too late, never too early.
+func (s *system) readWithOrigin() (now, origin Reading) {
+	age := time.Since(s.created)
+	now = s.read()
+	return now, now.Add(-age)
+}
+
+// earliest returns the earlier of two readings on each of the two clocks.
+func earliest(a, b Reading) Reading {
+	if b.Wall.Before(a.Wall) {
+		a.Wall = b.Wall
+	}
+	a.Boot = min(a.Boot, b.Boot)
+	return a
 }
 
 func (s *system) Now() Reading { return s.read() }
@@ -80,47 +112,78 @@ func (s *system) AfterFunc(d time.Duration, f func()) (stop func() bool) {
 		// A check could not run f any sooner than the timer does.
 		return time.AfterFunc(d, f).Stop
 	}
-	t := &systemTimer{start: s.read(), d: d, f: f}
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	t := &systemTimer{d: d, f: f, index: notYetAdded}
+	t.start, t.origin = s.readWithOrigin()
 	t.timer = time.AfterFunc(d, func() {
 		s.remove(t)
 		f()
 	})
-	s.pending[t] = struct{}{}
-	if !s.checking {
-		s.checking = true
-		time.AfterFunc(checkInterval, s.check)
-	}
+	s.add(t)
 	return func() bool {
 		s.remove(t)
 		return t.timer.Stop()
 	}
 }
 
-func (s *system) remove(t *systemTimer) {
-	s.mu.Lock()
-	delete(s.pending, t)
-	s.mu.Unlock()
-}
-
-// check runs the callbacks that are due according to the clocks but whose timers have not fired. It
-// reschedules itself as long as waits are pending.
-func (s *system) check() {
-	now := s.read()
+func (s *system) add(t *systemTimer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for t := range s.pending {
-		if now.Since(t.start) < t.d {
-			continue
-		}
-		delete(s.pending, t)
-		if t.timer.Stop() {
-			go t.f()
-		}
+	if t.index == removed { // the timer has fired already, because the process was paused
+		return
+	}
+	t.index, s.pending = len(s.pending), append(s.pending, t)
+	if !s.checking {
+		s.checking, s.origin = true, t.origin
+		time.AfterFunc(checkInterval, s.check)
+	}
+	s.origin = earliest(s.origin, t.origin)
+}
+
+func (s *system) remove(t *systemTimer) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.removeLocked(t)
+}
+
+// removeLocked moves the last pending wait into t's place.
+func (s *system) removeLocked(t *systemTimer) {
+	if last := len(s.pending) - 1; t.index >= 0 {
+		s.pending[last].index = t.index
+		s.pending[t.index] = s.pending[last]
+		s.pending[last], s.pending = nil, s.pending[:last]
+	}
+	t.index = removed
+}
+
+// check looks for overdue waits, and reschedules itself as long as waits are pending. It visits them
+// only after the clocks have gained on the timers, because a client may have many thousands.
+func (s *system) check() {
+	now, origin := s.readWithOrigin()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if origin.Since(s.origin) > tolerance {
+		s.origin = origin
+		s.runOverdue(now)
 	}
 	s.checking = len(s.pending) > 0
 	if s.checking {
 		time.AfterFunc(checkInterval, s.check)
+	} else {
+		s.pending = nil // a burst must not keep its memory
+	}
+}
+
+// runOverdue runs the callbacks that are due according to the clocks but whose timers have not fired.
+// It lowers s.origin to that of the remaining waits. s.mu must be held.
+func (s *system) runOverdue(now Reading) {
+	for _, t := range slices.Backward(s.pending) { // a removal moves only a wait that has been visited
+		if now.Since(t.start) < t.d {
+			s.origin = earliest(s.origin, t.origin)
+			continue
+		}
+		s.removeLocked(t)
+		if t.timer.Stop() {
+			go t.f()
+		}
 	}
 }

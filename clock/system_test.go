@@ -208,6 +208,47 @@ func TestCheckEndsAWaitWhoseTimeHasJustPassed(t *testing.T) {
 	})
 }
 
+// The clocks at one check equal those at the last, so only the wait itself knows of the step.
+func TestCheckSeesAStepThatUndoesAnotherSinceTheLastCheck(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newFakeMachine()
+		defer m.AfterFunc(time.Hour, func() { assert.Fail(t, "the earlier wait ended") })()
+		var fired atomic.Bool
+
+		m.stepWall(-time.Minute)
+		m.AfterFunc(time.Minute+time.Second, func() { fired.Store(true) })
+		m.stepWall(time.Minute)
+
+		m.advance(time.Second - checkInterval)
+		assert.False(t, fired.Load(), "before its time")
+		m.advance(checkInterval)
+		assert.True(t, fired.Load(), "at its time")
+	})
+}
+
+func TestCheckEndsExactlyTheOverdueWaitsAmongMany(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newFakeMachine()
+		var fired [100]atomic.Bool
+		var stops []func() bool
+		for i := range fired {
+			stops = append(stops, m.AfterFunc(time.Duration(1+i%2)*time.Hour, func() { fired[i].Store(true) }))
+		}
+		for i := 0; i < len(stops); i += 3 {
+			stops[i]()
+		}
+
+		m.suspend(time.Hour)
+		m.advance(checkInterval)
+
+		for i := range fired {
+			assert.Equal(t, i%2 == 0 && i%3 != 0, fired[i].Load(), "wait %d", i)
+			stops[i]()
+		}
+		m.assertIdle(t)
+	})
+}
+
 func TestWaitEndsWithinOneCheckOfItsTime(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		const maxEach = 8 // the most steps, and the most suspends
