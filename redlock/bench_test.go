@@ -18,14 +18,7 @@ import (
 // BenchmarkPair times an acquisition and its release on five local Redis servers. It is meant for
 // profiling; see docs/results/speed.md for comparisons.
 func BenchmarkPair(b *testing.B) {
-	c := startServers(b, 5)
-	var direct []redis.UniversalClient
-	for _, master := range c.direct {
-		direct = append(direct, master)
-	}
-	locks, err := redlock.New(direct, redlock.WithMasterTimeout(5*time.Second)) // enough for a busy machine
-	require.NoError(b, err)
-	defer locks.Close()
+	locks := startServers(b, 5).directClient(redlock.WithMasterTimeout(5 * time.Second)) // enough for a busy machine
 
 	b.ReportAllocs()
 	for b.Loop() {
@@ -64,4 +57,16 @@ func BenchmarkInfoPermission(b *testing.B) {
 			})
 		}
 	}
+}
+
+// directClient returns a lock client that reaches the masters without a proxy.
+func (c *cluster) directClient(opts ...redlock.Option) *redlock.Client {
+	var direct []redis.UniversalClient
+	for _, master := range c.direct {
+		direct = append(direct, master)
+	}
+	locks, err := redlock.New(direct, opts...)
+	require.NoError(c.t, err)
+	c.t.Cleanup(func() { locks.Close() })
+	return locks
 }
