@@ -148,6 +148,43 @@ func TestAutoExtendKeepsManyLocksIfMastersAreSlow(t *testing.T) {
 	})
 }
 
+// The master carries 5,120 requests a second, so the last of these extensions would time out in its queue.
+func TestAutoExtendRepeatsNoRequestIfManyLocksAreDueAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const n = 2 * transport.MaxInFlight
+		var sent, extended atomic.Int64
+		client, delayReplies := clientWithDelay(t, 1, redlock.WithAutoExtend(redlock.NoLimit), redlock.WithTrace(&redlock.Trace{
+			RoundStarted: func(redlock.Op, string) { sent.Add(1) },
+			Extended:     func(string, time.Time) { extended.Add(1) },
+		}))
+		for i := range n {
+			mustTryAcquire(t, t.Context(), client, fmt.Sprint(i))
+		}
+		sent.Store(0)
+
+		delayReplies(50 * time.Millisecond)
+		time.Sleep(redlock.DefaultTTL / 2) // the second extensions are not due yet
+
+		assert.EqualValues(t, n, extended.Load(), "extensions")
+		assert.EqualValues(t, n, sent.Load(), "requests")
+	})
+}
+
+func TestAutoExtendServesAShortLeaseBeforeABacklogOfLongOnes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client, delayReplies := clientWithDelay(t, 1, redlock.WithAutoExtend(redlock.NoLimit))
+		for i := range 4 * transport.MaxInFlight { // takes 1.6 s
+			mustTryAcquire(t, t.Context(), client, fmt.Sprint(i))
+		}
+		short := mustAcquire(t, client, "short", redlock.WithTTL(time.Second))
+
+		delayReplies(50 * time.Millisecond)
+		time.Sleep(redlock.DefaultTTL / 2)
+
+		require.NoError(t, short.Err())
+	})
+}
+
 func TestExtendWaitsForSilentMastersUntilTheLeaseExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, delayReplies := clientWithDelay(t, 3)
