@@ -1,7 +1,7 @@
 // Package bench benchmarks quorumlock against redsync, redislock, rueidislock and etcd, on servers
 // that it starts itself. It is an implementation detail of the chaos harness.
 //
-// Running "make bench" produces all the figures in docs/results/speed.md. Afterward, you can run
+// Running "make bench" produces the comparisons in docs/results/speed.md. Afterward, you can run
 // either of its two parts separately, or for longer:
 //
 //	out/peers bench --rounds 15 --interval 2s --redlock out/redlock
@@ -61,6 +61,9 @@
 // "Throughput": Each caller acquires and releases locks in a tight loop, using a new name each
 // time. All callers share one client, except in the 32-client column, which models 32 processes.
 // Those clients run in a single program but share no connections.
+//
+// "One hot lock": All callers want the same lock. Each holds it for 1 ms, releases it, and asks for it
+// again at once. The figure does not show whether every caller is served; "One lock, many processes" does.
 //
 // "redlock run": The benchmark runs echo under the command and measures the median time until its
 // output appears. Each subsequent row adds one condition to the row above, and shows the total time.

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -58,6 +59,23 @@ func TestTightLoopGivesEachClientItsOwnCallers(t *testing.T) {
 	for i := range calls {
 		assert.Equal(t, int64(callersPerClient), calls[i].Load(), "acquisitions of client %d", i)
 	}
+}
+
+func TestHotLockMakesEveryCallerAskForOneName(t *testing.T) {
+	var lock sync.Mutex
+	var names []string
+	client := func(_ context.Context, name string) (func() error, error) {
+		lock.Lock()
+		names = append(names, name)
+		return func() error { lock.Unlock(); return nil }, nil
+	}
+
+	// With a duration of 0, each caller acquires the lock exactly once.
+	_, err := hotLock(2, 3).run(t.Context(), []locker{client, client}, 0)
+
+	require.NoError(t, err)
+	require.Len(t, names, 6)
+	assert.Len(t, slices.Compact(names), 1, "different names")
 }
 
 // If arrivals waited for earlier callers, a slow lock would get less load, which would hide its delays.

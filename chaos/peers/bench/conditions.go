@@ -33,6 +33,11 @@ var sections = []section{
 		{"128 callers", loopback, tightLoop(1, 128), formatThroughput},
 		{"one caller", loopback, tightLoop(1, 1), formatThroughput},
 	}},
+	{title: "one hot lock, held for 1 ms", ratios: true, conditions: []condition{
+		{"one client, 16 callers", zones, hotLock(1, 16), formatThroughput},
+		{"4 clients, 4 callers each", zones, hotLock(4, 4), formatThroughput},
+		{"16 clients, one caller each", zones, hotLock(16, 1), formatThroughput},
+	}},
 	{title: "latency in round trips", conditions: []condition{
 		{"p50 / p99 of acquire at 200 locks/s", regions, arrivals(200), formatPercentiles},
 		{"handover", remote, handOvers(100), formatMedian},

@@ -29,6 +29,9 @@ const (
 	// maxCallers limits concurrent callers; without it, a slow machine would never catch up. The
 	// delay imposed on further callers counts toward their latency.
 	maxCallers = 64
+	// hotIntervals is the number of intervals in a round on a hot lock. The waiters need time to line up.
+	hotIntervals = 2
+	hotHold      = time.Millisecond
 	// waiterSetup is the time allowed for a waiter to find the lock held and subscribe.
 	waiterSetup = 150 * time.Millisecond
 )
@@ -43,6 +46,50 @@ func tightLoop(n, callersOfEach int) load {
 		})
 		sum := callers.Sum()
 		return []float64{float64(len(sum.Acquire)) / took.Seconds()}, sum.Err
+	}
+	return load{clients: n, callers: callersOfEach, run: run}
+}
+
+// hotLock returns a load in which the callers of n clients all compete for one lock, and ask for it
+// again as soon as they have released it. Its only sample is the number of grants per second.
+func hotLock(n, callersOfEach int) load {
+	run := func(ctx context.Context, clients []locker, interval time.Duration) ([]float64, error) {
+		timer, err := newTimer() // only the holder uses it
+		if err != nil {
+			return nil, err
+		}
+		defer timer.close()
+		name, start := newName(), time.Now()
+		var mu sync.Mutex
+		var grants int
+		var took time.Duration
+		// hold counts a grant, unless the round is over and the last waiters are just being served.
+		hold := func() error {
+			mu.Lock()
+			defer mu.Unlock()
+			if took >= hotIntervals*interval {
+				return nil
+			}
+			grants, took = grants+1, time.Since(start)
+			return timer.sleepUntil(time.Now().Add(hotHold))
+		}
+		var callers errgroup.Group
+		for caller := range n * callersOfEach {
+			callers.Go(func() error {
+				for more := true; more; more = time.Since(start) < hotIntervals*interval {
+					release, err := clients[caller%n](ctx, name)
+					if err != nil {
+						return err
+					}
+					if err := errors.Join(hold(), release()); err != nil {
+						return err
+					}
+				}
+				return nil
+			})
+		}
+		err = callers.Wait()
+		return []float64{float64(grants) / took.Seconds()}, err
 	}
 	return load{clients: n, callers: callersOfEach, run: run}
 }
