@@ -184,7 +184,7 @@ func (n Numbers) aboutAvailability(c choice, lease time.Duration) Advice {
 			roughly(n.failover()))
 	}
 	if c.least.isRedlock() && n.Data == NoDamage && n.Shape == Cron {
-		a.Why = "A Go program can keep working without the lock, and then needs only one Redis."
+		a.Why = "A Go program that schedules the job itself can keep working without the lock, and then needs only one Redis."
 	}
 	return a
 }

@@ -57,7 +57,7 @@ func TestAdviceFollowsFromTheAnswers(t *testing.T) {
 			name:        "a cron job that may stop",
 			settings:    "preset=cron,data=no,go-on=no",
 			wantVerdict: "One Redis.",
-			wantPhrases: []string{"client.Acquire", "WithMinHold(30*time.Second)", "WithAutoExtend(2*time.Hour)"},
+			wantPhrases: []string{"client.Every", "WithAutoExtend(2*time.Hour)", "--min-hold 30s"},
 		},
 		{
 			name:        "a cron job that must stay available",
@@ -112,7 +112,7 @@ func TestAdviceFollowsFromTheAnswers(t *testing.T) {
 			name:        "a cron job that outlasts its lease",
 			settings:    "preset=cron,data=yes,go-on=failover",
 			wantVerdict: "Keep your Sentinel",
-			wantPhrases: []string{"blocks others for up to 96 s", "Report any other error"},
+			wantPhrases: []string{"blocks others for up to 96 s", "client.Every"},
 			unwanted:    []string{"cannot extend"}, // the proposed lease outlasts the failover
 		},
 		{

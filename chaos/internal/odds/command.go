@@ -78,8 +78,7 @@ func (n Numbers) failoverWait() time.Duration {
 }
 
 // cronWait returns a wait that outlasts a short outage, and also a failover if the minimum hold
-// permits. It is shorter than that hold, because a Go client that waited out the hold would run the
-// job again. The command stops waiting by itself, and uses the same value.
+// permits. It is shorter than that hold, so that both together end before the next period.
 func (n Numbers) cronWait(r Row) time.Duration {
 	hold := n.minHold(r)
 	if r.Sentinel {

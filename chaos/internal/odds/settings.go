@@ -41,11 +41,9 @@ func (n Numbers) partitionSettings(row Row) string {
 // clientSettings describes the client call and options that suit the workload.
 func (n Numbers) clientSettings(r Row) string {
 	options := []string{option("WithTTL", n.Lease)}
-	if n.Shape != Leader && 3*n.Work > n.Lease { // the extension limit guards against a hung job
-		options = append(options, option("WithAutoExtend", 3*n.Work))
-	}
-	if hold := n.minHold(r); hold > 0 {
-		options = append(options, option("WithMinHold", hold), option("WithMaxWait", n.cronWait(r)))
+	// The extension limit guards against a hung job. Without it, Every would extend the lock forever.
+	if n.oncePerPeriod() || n.Shape != Leader && 3*n.Work > n.Lease {
+		options = append(options, option("WithAutoExtend", max(3*n.Work, n.Lease)))
 	}
 	if n.masterTimeout() > n.defaultTimeout() {
 		options = append(options, option("WithMasterTimeout", n.masterTimeout()))
@@ -57,10 +55,13 @@ func (n Numbers) clientSettings(r Row) string {
 	return sentences(fmt.Sprintf("client.%s, %s).", call, strings.Join(options, ", ")), handling, n.repetition())
 }
 
-// minHold returns how long the lock must remain held to keep a late client from repeating the job,
-// or 0 if no minimum hold applies. The hold is capped at half of the job's period.
+// oncePerPeriod reports whether one client runs each scheduled job, and the others skip it.
+func (n Numbers) oncePerPeriod() bool { return n.Shape == Cron && !n.waits() }
+
+// minHold returns how long the command must hold the lock to keep a late machine from repeating the
+// job, or 0 if no minimum hold applies. The hold is capped at half of the job's period.
 func (n Numbers) minHold(r Row) time.Duration {
-	if n.Shape != Cron || n.waits() {
+	if !n.oncePerPeriod() {
 		return 0
 	}
 	hold := n.Lease
@@ -79,14 +80,15 @@ func (n Numbers) call(r Row) (call, handling string) {
 			"Call Start, and exit on an error other than redlock.ErrNoQuorum, or if redis.IsAuthError(err)." // a wrong password also matches ErrNoQuorum
 		release = "Release the lock after the job."
 		rejoin  = "If Lead returns an error, log it, wait a second and call Lead again, unless ctx is done or the error is redlock.ErrClosed."
+		every   = "Call it on every instance. For cron expressions, or a period that is not whole seconds up to 31 days, use gocronlock."
+
+		acquireOrSkip = "TryAcquire(ctx, name"
 	)
-	acquireOrSkip := "TryAcquire(ctx, name"
-	if n.minHold(r) > 0 { // the minimum hold makes it possible to wait out a short outage
-		acquireOrSkip = "Acquire(ctx, name"
-	}
 	switch {
 	case n.Shape == Leader:
 		return "Lead(ctx, name, work", sentences(stop, rejoin)
+	case n.oncePerPeriod():
+		return "Every(ctx, name, period, offset, job", sentences(every, stop)
 	case n.waits() && n.failsOpen(r):
 		return "Acquire(ctx, name", sentences("On redlock.ErrHeld, retry.", failOpen, release)
 	case n.waits():
@@ -102,7 +104,7 @@ const checkIfDone = "Once you hold the lock, check if the job is already done."
 // repetition returns a warning if a job might run again after the release, or might not run at all.
 func (n Numbers) repetition() string {
 	switch {
-	case n.Shape == Cron && !n.waits():
+	case n.oncePerPeriod():
 		return "Raise an alert if a job does not finish."
 	case n.Shape == Cron || n.Shape == Random && n.Duplicates > 0:
 		return checkIfDone

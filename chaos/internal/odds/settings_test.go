@@ -61,7 +61,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-func f(ctx context.Context, client *redlock.Client, name string, work func(context.Context, *redlock.Lock) error) {
+func f(ctx context.Context, client *redlock.Client, name string, work func(context.Context, *redlock.Lock) error,
+	period, offset time.Duration, job func(context.Context, time.Time) error,
+) {
 	%s
 }`
 
@@ -144,7 +146,6 @@ func parseAdvisedOptions(t *testing.T, text string) []redlock.Option {
 	functions := map[string]func(time.Duration) redlock.Option{
 		"WithTTL":           redlock.WithTTL,
 		"WithAutoExtend":    redlock.WithAutoExtend,
-		"WithMinHold":       redlock.WithMinHold,
 		"WithMasterTimeout": redlock.WithMasterTimeout,
 		"WithMaxWait":       redlock.WithMaxWait,
 		"WithRejoinDelay":   redlock.WithRejoinDelay,
@@ -161,26 +162,22 @@ func parseAdvisedOptions(t *testing.T, text string) []redlock.Option {
 	return options
 }
 
-func TestAdviceForAScheduledJobWaitsAsLongInGoAsInTheCommand(t *testing.T) {
-	flags := regexp.MustCompile(`--min-hold (\w+) --skip-if-held --wait (\w+)`)
-	compared := 0
+// Every refuses WithMinHold and WithMaxWait, and needs WithAutoExtend to cancel a hung run.
+func TestAdviceForAScheduledJobUsesEveryWhereTheCommandHasAMinimumHold(t *testing.T) {
+	scheduled := 0
 
 	forEachAdvice(t, func(_ Numbers, _ []Advice, text string) {
-		found := flags.FindStringSubmatch(text)
-		if found == nil {
-			return // this advice has no minimum hold
+		hasHold := strings.Contains(text, "--min-hold")
+		assertContainsIff(t, hasHold, text, "client.Every(")
+		if !hasHold {
+			return
 		}
-		compared++
-		holdFlag, waitFlag := found[1], found[2]
-		hold, err := time.ParseDuration(holdFlag)
-		require.NoError(t, err)
-		wait, err := time.ParseDuration(waitFlag)
-		require.NoError(t, err)
+		scheduled++
 
-		assert.Contains(t, text, "client.Acquire(")
-		assert.Contains(t, text, option("WithMinHold", hold))
-		assert.Contains(t, text, option("WithMaxWait", wait))
+		assert.Contains(t, text, "WithAutoExtend")
+		assert.NotContains(t, text, "WithMinHold")
+		assert.NotContains(t, text, "WithMaxWait")
 	})
 
-	assert.Positive(t, compared, "no advice has a minimum hold")
+	assert.Positive(t, scheduled, "no advice has a minimum hold")
 }
