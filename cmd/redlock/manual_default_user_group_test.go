@@ -15,9 +15,9 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// These tests follow "The default user" in masters-reference.md on a running Sentinel group, whose replicas and
-// Sentinels log in as a default user without a password. A connection outlives a change of password, so a mistake
-// shows only after a link has dropped.
+// These tests follow "The default user" in masters-reference.md on a running Sentinel group, whose Sentinels, and
+// usually its replicas too, log in as a default user without a password. A connection outlives a change of password,
+// so a mistake shows only after a link has dropped.
 
 const defaultUserWithoutPassword = "user default on nopass ~* +@all"
 
@@ -27,6 +27,28 @@ func TestDefaultUserStepsKeepAGroupAvailable(t *testing.T) {
 	running := g.connect()
 
 	for _, change := range g.documentedChanges() {
+		applyEverywhere(change)
+
+		g.dropLinks()
+		g.awaitLinks(change.text)
+		g.assertLockingWorks(running)
+	}
+
+	g.requireRestartsAndFailoverWork()
+}
+
+// The replicas already have their own user, so the operator skips each step whose condition names them.
+func TestDefaultUserStepsKeepAGroupAvailableIfOnlyItsSentinelsUseThatUser(t *testing.T) {
+	t.Parallel()
+	const replicaLogin = "user replica on >secret +psync +replconf +ping\nmasteruser replica\nmasterauth secret\n"
+	g := startGroupWithLogins(t, defaultUserWithoutPassword+"\n"+replicaLogin, "")
+	running := g.connect()
+	steps := g.stepsOf("The default user")
+	numbered := regexp.MustCompile(`\n\d\. `).Split(steps.Text, -1)
+	isForReplicas := regexp.MustCompile(`^If [^.]*replicas[^.]*log in as`).MatchString
+	steps.Text = strings.Join(slices.DeleteFunc(numbered, isForReplicas), "\n")
+
+	for _, change := range g.changesIn(steps) {
 		applyEverywhere(change)
 
 		g.dropLinks()
