@@ -15,7 +15,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// These tests follow "The default user" in masters-reference.md on a running Sentinel group, whose Sentinels, and
+// These tests follow "The default user" in masters.md on a running Sentinel group, whose Sentinels, and
 // usually its replicas too, log in as a default user without a password. A connection outlives a change of password,
 // so a mistake shows only after a link has dropped.
 
@@ -59,20 +59,20 @@ func TestDefaultUserStepsKeepAGroupAvailableIfOnlyItsSentinelsUseThatUser(t *tes
 	g.requireRestartsAndFailoverWork()
 }
 
-// The password is already set, and the operator enters the commands of the first step afterward.
-func TestDefaultUsersFirstStepRepairsAGroupThatSkippedIt(t *testing.T) {
+// The password is already set, and the operator enters the commands of the first two steps afterward.
+func TestDefaultUsersFirstStepsRepairAGroupThatSkippedThem(t *testing.T) {
 	t.Parallel()
 	g := startGroupWithoutPassword(t)
 	changes := g.documentedChanges()
-	firstOfSecondStep := slices.IndexFunc(changes, func(c groupChange) bool {
+	firstOfThirdStep := slices.IndexFunc(changes, func(c groupChange) bool {
 		return strings.HasPrefix(c.text, "ACL SETUSER default")
 	})
-	applyEverywhere(changes[firstOfSecondStep:]...)
+	applyEverywhere(changes[firstOfThirdStep:]...)
 	g.dropLinks()
 	g.awaitRefusedReplica()
 	g.awaitRefusedSentinel()
 
-	applyEverywhere(changes[:firstOfSecondStep]...)
+	applyEverywhere(changes[:firstOfThirdStep]...)
 
 	g.requireRestartsAndFailoverWork()
 }
@@ -209,9 +209,9 @@ func (g *groupWithUsers) documentedChanges() []groupChange {
 	return g.changesIn(steps)
 }
 
-// stepsOf returns a section of masters-reference.md without its introduction.
+// stepsOf returns a section of masters.md without its introduction.
 func (g *groupWithUsers) stepsOf(section string) testenv.Page {
-	steps := readPage(g.t, "docs/operate/masters-reference.md").Section(section)
+	steps := readPage(g.t, "docs/operate/masters.md").Section(section)
 	_, steps.Text, _ = strings.Cut(steps.Text, "\n1. ")
 	return steps
 }
