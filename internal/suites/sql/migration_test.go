@@ -23,8 +23,13 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
-// A program of the last release increments a total throughout an upgrade and its rollback. No lock
-// keeps it and the test apart, so only the guard prevents a lost update.
+// migrationSteps returns the part of the changelog that has the statements for the database.
+func migrationSteps(t *testing.T) testenv.Page {
+	return testenv.ReadPage(t, "../../../CHANGELOG.md").Section("Migrate the database")
+}
+
+// A program of the last release increments a total throughout the changelog's upgrade and its
+// rollback. No lock keeps it and the test apart, so only the guard prevents a lost update.
 func TestMigrationAddsTheHolderBesideTheLastRelease(t *testing.T) {
 	t.Parallel()
 	source, err := filepath.Abs("testdata/counter/main.go")
@@ -41,10 +46,11 @@ func TestMigrationAddsTheHolderBesideTheLastRelease(t *testing.T) {
 	}
 	guards := []struct {
 		kind      string
+		migration string
 		increment func(database, redlock.Token) error
 	}{
-		{"row", incrementThroughRow},
-		{"table", incrementThroughTable},
+		{"row", migrationSteps(t).Find(`ALTER TABLE invoice .*`), incrementThroughRow},
+		{"table", migrationSteps(t).Find(`ALTER TABLE lock_tokens .*`), incrementThroughTable},
 	}
 	for _, db := range databases {
 		t.Run(db.driver, func(t *testing.T) {
@@ -53,14 +59,46 @@ func TestMigrationAddsTheHolderBesideTheLastRelease(t *testing.T) {
 				t.Run(g.kind, func(t *testing.T) {
 					d := openDatabase(t, s)
 					d.exec(`ALTER TABLE invoice DROP COLUMN token_holder`)
-					testMigration(d, startCounter(d, program, g.kind), g.increment)
+					testMigration(d, startCounter(d, program, g.kind), g.migration, g.increment)
 				})
 			}
 		})
 	}
 }
 
-func testMigration(d database, old *counter, increment func(database, redlock.Token) error) {
+// ALTER TABLE waits for a backup's transaction, and the guards wait behind it, unless it times out.
+func TestMigrationGivesUpBehindAnOpenTransaction(t *testing.T) {
+	t.Parallel()
+	for server, s := range map[string]struct {
+		driver string
+		start  func(*testing.T) (dsn string)
+	}{
+		"PostgreSQL":        {"postgres", func(t *testing.T) string { return postgresDSN(t) }},
+		"MySQL and MariaDB": {"mysql", func(t *testing.T) string { return mariaDSN(t) }},
+	} {
+		t.Run(s.driver, func(t *testing.T) {
+			d := openDatabase(t, setup{driver: s.driver, dsn: s.start(t)})
+			d.exec(`ALTER TABLE invoice DROP COLUMN token_holder`)
+			backup := d.begin(readOnly)
+			require.NoError(t, backup.QueryRow(`SELECT count(*) FROM invoice`).Scan(new(int)))
+
+			session, err := d.db.Conn(d.ctx)
+			require.NoError(t, err)
+			defer session.Close()
+			_, err = session.ExecContext(d.ctx, migrationSteps(t).Find(`(SET .*?) +-- `+server))
+			require.NoError(t, err)
+			migration := migrationSteps(t).Find(`ALTER TABLE invoice .*`)
+			_, err = session.ExecContext(d.ctx, migration)
+			require.Error(t, err)
+			require.NoError(t, d.ctx.Err(), "the server must end the wait")
+
+			require.NoError(t, backup.Commit())
+			d.exec(migration)
+		})
+	}
+}
+
+func testMigration(d database, old *counter, migration string, increment func(database, redlock.Token) error) {
 	const rounds = 30
 	attempt := func() error {
 		token := time.Now().UnixMicro() | 1 // the old program's tokens are even
@@ -68,11 +106,12 @@ func testMigration(d database, old *counter, increment func(database, redlock.To
 	}
 	old.await(d, rounds)
 
-	// The new release fails until the operator has run the statement in its error.
-	migration := d.migrationIn(attempt())
+	// The new release fails until the operator has run the changelog's statement, which its error repeats.
+	require.Equal(d, migration, d.migrationIn(attempt()))
 	old.await(d, rounds)
 	require.Equal(d, migration, d.migrationIn(attempt()))
 	d.exec(migration)
+	old.await(d, rounds)
 
 	// Both releases run.
 	var increments int64
@@ -108,7 +147,7 @@ func incrementThroughRow(d database, token redlock.Token) error {
 func incrementThroughTable(d database, token redlock.Token) error {
 	tokens := map[string]func(string) fence.Table{
 		"postgres": fence.PostgresTable, "mysql": fence.MySQLTable, "sqlite3": fence.SQLiteTable,
-	}[d.driver]("invoice_tokens")
+	}[d.driver]("lock_tokens")
 	ctx := fence.WithLock(d.ctx, "invoice", 0, token)
 	var total int
 	err := tokens.Transact(ctx, d.db, func(ctx context.Context, tx *sql.Tx) error {

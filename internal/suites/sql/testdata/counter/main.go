@@ -70,7 +70,7 @@ func incrementRow(ctx context.Context, db *sql.DB, driver string, token int64) e
 func incrementInTransactions(ctx context.Context, db *sql.DB, driver string, token int64) error {
 	tokens := map[string]func(string) fence.Table{
 		"postgres": fence.PostgresTable, "mysql": fence.MySQLTable, "sqlite3": fence.SQLiteTable,
-	}[driver]("invoice_tokens")
+	}[driver]("lock_tokens")
 	if _, err := db.ExecContext(ctx, tokens.CreateStatement()); err != nil {
 		return err
 	}
