@@ -63,12 +63,18 @@ func newSystem(read func() Reading) *system {
 
 // readWithOrigin returns the current time, and the origin that results from going back by the timers'
 // time since s.created. The origin moves only in a suspend or a wall clock step, so a wait can be
-// overdue only if the origin has moved forward since its start. A pause between the two reads makes the
-// result too late, never too early.
+// overdue only if the origin has moved forward since its start. A pause during the reads would move it
+// too, so readWithOrigin then starts over.
 func (s *system) readWithOrigin() (now, origin Reading) {
-	age := time.Since(s.created)
-	now = s.read()
-	return now, now.Add(-age)
+	for range 10 {
+		age := time.Since(s.created)
+		now = s.read()
+		origin = now.Add(-age)
+		if time.Since(s.created)-age < tolerance {
+			break
+		}
+	}
+	return now, origin
 }
 
 // earliest returns the earlier of two readings on each of the two clocks.

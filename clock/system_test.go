@@ -2,6 +2,7 @@ package clock
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -223,6 +224,21 @@ func TestCheckSeesAStepThatUndoesAnotherSinceTheLastCheck(t *testing.T) {
 		assert.False(t, fired.Load(), "before its time")
 		m.advance(checkInterval)
 		assert.True(t, fired.Load(), "at its time")
+	})
+}
+
+func TestCheckSeesASuspendAfterAPauseAtTheStartOfAWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newFakeMachine()
+		read, pause := m.read, sync.OnceFunc(func() { time.Sleep(time.Hour) })
+		m.read = func() Reading { pause(); return read() }
+		var fired atomic.Bool
+		m.AfterFunc(time.Minute, func() { fired.Store(true) })
+
+		m.suspend(time.Minute)
+		m.advance(checkInterval)
+
+		assert.True(t, fired.Load())
 	})
 }
 
