@@ -57,6 +57,16 @@ func TestSweepFreesEachQueueSoonAfterItsLeaseExpires(t *testing.T) {
 	assert.Zero(t, s.Len(), "after all leases")
 }
 
+func TestSweepFreesAQueueWhoseLeaseAWallClockStepHasEnded(t *testing.T) {
+	s, c, hold := newSet()
+	hold("lock", time.Hour)
+	c.Advance(time.Second)
+
+	c.StepWall(time.Hour)
+
+	assert.Zero(t, s.Len())
+}
+
 func TestSweepSetsNoTimerForEachHeldLock(t *testing.T) {
 	s, c, hold := newSet()
 	for i := range 100 {
