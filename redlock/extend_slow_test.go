@@ -185,6 +185,42 @@ func TestAutoExtendServesAShortLeaseBeforeABacklogOfLongOnes(t *testing.T) {
 	})
 }
 
+// In one master timeout after another, the throttle would admit only 7 times its limit before it is too late.
+func TestAutoExtendKeepsMoreLocksThanItsThrottleAdmitsIfMastersAreSlow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client, delayReplies := clientWithDelay(t, 1, redlock.WithAutoExtend(redlock.NoLimit))
+		var locks []*redlock.Lock
+		for i := range 8 * transport.MaxInFlight {
+			locks = append(locks, mustTryAcquire(t, t.Context(), client, fmt.Sprint(i)))
+		}
+
+		delayReplies(3 * time.Second)
+		time.Sleep(redlock.DefaultTTL)
+
+		for _, l := range locks {
+			require.NoError(t, l.Err())
+		}
+	})
+}
+
+func TestAutoExtendKeepsAShortLeaseWhileLongOnesAwaitLostReplies(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client, delayReplies := clientWithDelay(t, 1, redlock.WithAutoExtend(redlock.NoLimit))
+		for i := range transport.MaxInFlight {
+			mustTryAcquire(t, t.Context(), client, fmt.Sprint(i))
+		}
+		time.Sleep(redlock.DefaultTTL/3 - time.Millisecond)
+		short := mustAcquire(t, client, "short", redlock.WithTTL(400*time.Millisecond))
+
+		delayReplies(time.Second) // for the first batch, behind which the others wait
+		time.Sleep(2 * time.Millisecond)
+		delayReplies(0)
+		time.Sleep(time.Second)
+
+		require.NoError(t, short.Err())
+	})
+}
+
 func TestExtendWaitsForSilentMastersUntilTheLeaseExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, delayReplies := clientWithDelay(t, 3)

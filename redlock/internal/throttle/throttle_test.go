@@ -11,18 +11,18 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/throttle"
 )
 
-func TestRunHoldsBackTasksBeyondTheLimitInTheOrderOfTheirDeadlines(t *testing.T) {
+func TestStartHoldsBackTasksBeyondTheLimitInTheOrderOfTheirDeadlines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		th := throttle.New(clock.Runtime(), 2)
 		var started []time.Duration
 		run := func(deadlines ...time.Duration) {
 			for _, deadline := range deadlines {
-				th.Run(deadline, func() { started = append(started, deadline) })
+				th.Start(throttle.Task{Deadline: deadline, Run: func() { started = append(started, deadline) }})
 			}
 		}
 		finish := func(tasks int) {
 			for range tasks {
-				th.Done()
+				th.Done(true)
 				synctest.Wait()
 			}
 		}
@@ -41,4 +41,32 @@ func TestRunHoldsBackTasksBeyondTheLimitInTheOrderOfTheirDeadlines(t *testing.T)
 		run(3, 2, 1)
 		assert.Equal(t, []time.Duration{3, 2}, started, "in the next burst")
 	})
+}
+
+func TestLimitGivesWayOnlyAfterTheDeadlineAndAStall(t *testing.T) {
+	tests := map[string]struct{ lastSuccess, want time.Duration }{
+		"stalled before the deadline": {lastSuccess: 2 * time.Second, want: 5 * time.Second},
+		"stalled after the deadline":  {lastSuccess: 7 * time.Second, want: 8 * time.Second},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := clock.Runtime()
+				th := throttle.New(c, 1)
+				started := make(chan time.Duration, 1)
+				const gap = time.Second / 2
+				for range 1 + test.lastSuccess/gap { // these tasks are ahead, and the last never ends
+					th.Start(throttle.Task{Run: func() {}, Stall: time.Second})
+				}
+				th.Start(throttle.Task{Run: func() { started <- c.Now().Boot }, Deadline: 5 * time.Second, Stall: time.Second})
+
+				for range test.lastSuccess / gap {
+					time.Sleep(gap)
+					th.Done(true)
+				}
+
+				assert.Equal(t, test.want, <-started)
+			})
+		})
+	}
 }
