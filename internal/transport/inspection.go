@@ -108,15 +108,15 @@ func (r *Redis) admit(ctx context.Context) error {
 
 // ProbeScript adds commands to pipe that find out how the next batch must call the script: whether
 // the server has cached it, whether the server is standalone, and whether it may evict. They only
-// read the given key.
+// read the given key. One of them is a full INFO, whose reply the caller may read too.
 //
 // The caller must call note after executing the pipeline. If the server refused the script, the
 // next batch sends its source instead of its hash, saving a round trip. If the server is standalone,
 // that batch already combines its requests in one script call.
-func (r *Redis) ProbeScript(ctx context.Context, pipe redis.Pipeliner, key string) (note func()) {
+func (r *Redis) ProbeScript(ctx context.Context, pipe redis.Pipeliner, key string) (info *redis.StringCmd, note func()) {
 	probe := pipe.EvalSha(ctx, scriptHash, []string{key})
 	info, sent := pipe.Info(ctx), time.Now()
-	return func() {
+	return info, func() {
 		r.inspection.lacksScript.Store(IsAnswer(probe.Err()))
 		if !noConnection(info.Err()) {
 			r.inspection.standalone.Store(isStandalone(info.Val()))

@@ -33,7 +33,7 @@ func (f *fixture) scriptCallsOfBatch() int {
 // probeScript runs the transport's part of the startup check.
 func (f *fixture) probeScript() {
 	pipe := f.client.Pipeline()
-	note := f.master.ProbeScript(f.Context(), pipe, "key")
+	_, note := f.master.ProbeScript(f.Context(), pipe, "key")
 	pipe.Exec(f.Context()) // note reads each command's error
 	note()
 }
