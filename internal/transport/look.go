@@ -23,6 +23,12 @@ import (
 // read the master's clock.
 func LookRequest(name, key string) Request { return Request{Op: OpLook, Name: name, Value: key} }
 
+// ValueRequest is like [LookRequest] for a caller that does not read [Reply.Quiet]. It saves the master
+// a PTTL.
+func ValueRequest(name, key string) Request {
+	return Request{Op: OpLook, Name: name, Value: key, TTL: UnknownLife}
+}
+
 // TokenKey returns {name}:fence:token, given the key of a lock or slot. A master's counter normally
 // equals the holder's token. When the counter is higher, the master stores the token under this key
 // so that Status can still report it.
@@ -120,10 +126,16 @@ func (w *worker) addLook(pipe redis.Pipeliner, call *Call) (setReply func()) {
 		return func() { call.Reply = Reply{Status: Done, Token: last.Val(), Err: last.Err()} }
 	}
 	text := pipe.Get(w.ctx, call.Value)
+	if call.TTL == UnknownLife {
+		return func() { call.Reply = lookReply(text, &noLife) }
+	}
 	life := redis.NewIntCmd(w.ctx, "pttl", call.Value)
 	pipe.Process(w.ctx, life)
 	return func() { call.Reply = lookReply(text, life) }
 }
+
+// noLife stands for the PTTL that a [ValueRequest] does not send.
+var noLife redis.IntCmd
 
 // addTime adds a command to pipe that reads the clock of the server storing the named lock. A
 // cluster client would send a plain TIME to an arbitrary shard, so for clusters, and for wrappers

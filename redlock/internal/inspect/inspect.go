@@ -42,7 +42,8 @@ type Snapshot struct {
 	replies map[string][]transport.Reply
 }
 
-// Keys holds one master's replies about a slot's keys, and about the lock's wait list.
+// Keys holds one master's replies about a slot's keys, and about the lock's wait list. Only Lock has
+// the key's remaining TTL.
 type Keys struct{ Lock, Counter, Token, Waiters transport.Reply }
 
 // Keys returns a master's replies about a slot.
@@ -65,14 +66,17 @@ func Read(ctx context.Context, l *link.Link, q Query) *Snapshot {
 	if q.ScanSlots > 0 {
 		slots = max(slots, r.lastSlot(ctx)+1)
 	}
-	keys := []string{transport.WaitersKey(q.Name)}
+	requests := make([]transport.Request, 0, 1+3*slots)
+	requests = append(requests, transport.ValueRequest(q.Name, transport.WaitersKey(q.Name)))
 	for slot := range slots {
 		key := transport.SlotKey(q.Name, slot)
 		// Reading in this order ensures that a holder is never paired with an earlier holder's
 		// token.
-		keys = append(keys, key, transport.CounterKey(key), transport.TokenKey(key))
+		requests = append(requests, transport.LookRequest(q.Name, key),
+			transport.ValueRequest(q.Name, transport.CounterKey(key)),
+			transport.ValueRequest(q.Name, transport.TokenKey(key)))
 	}
-	r.read(ctx, keys)
+	r.read(ctx, requests)
 	return &Snapshot{Slots: slots, Time: r.time(), Down: r.down, name: q.Name, replies: r.replies}
 }
 
@@ -90,13 +94,9 @@ type reader struct {
 
 // read fetches keys from all masters in as few round trips as possible, and stores the results in
 // r.replies.
-func (r *reader) read(ctx context.Context, keys []string) {
-	requests := make([]transport.Request, len(keys))
-	for i, key := range keys {
-		requests[i] = transport.LookRequest(r.Name, key)
-	}
+func (r *reader) read(ctx context.Context, requests []transport.Request) {
 	for i, replies := range r.ask(ctx, requests...) {
-		r.replies[keys[i]] = replies
+		r.replies[requests[i].Value] = replies
 	}
 }
 
@@ -145,14 +145,15 @@ func (r *reader) lastSlot(ctx context.Context) (last int) {
 func (r *reader) lastReadableSlot(ctx context.Context) (last int) {
 	const growth = 4
 	for from, denied := 1, false; from < r.ScanSlots && !denied; from *= growth {
-		var keys []string
+		var requests []transport.Request
 		for slot := from; slot < min(from*growth, r.ScanSlots); slot++ {
 			key := transport.SlotKey(r.Name, slot)
-			keys = append(keys, key, transport.CounterKey(key))
+			requests = append(requests,
+				transport.ValueRequest(r.Name, key), transport.ValueRequest(r.Name, transport.CounterKey(key)))
 		}
-		r.read(ctx, keys)
-		for i, key := range keys {
-			replies := r.replies[key]
+		r.read(ctx, requests)
+		for i := range requests {
+			replies := r.replies[requests[i].Value]
 			if slices.ContainsFunc(replies, func(reply transport.Reply) bool { return reply.Holder != "" }) {
 				last = from + i/2 // each slot has two keys
 			}
