@@ -27,37 +27,86 @@ type Use struct {
 // ReadUses returns the state of the locks associated with counters. A key counts as missing if it
 // is not a string or the user may not read it, and so does a counter that holds no valid token.
 func ReadUses(ctx context.Context, client *redis.Client, counters []string) (uses []Use, err error) {
-	const noExpiry = -1 // PTTL reply for a key that never expires
 	const tokenBits = 53
-	type replies struct {
-		counter, value *redis.StringCmd
-		left           *redis.Cmd
-	}
-	var all []replies
-	pipe := client.Pipeline()
+	var keys []string
 	for _, counter := range counters {
-		token := pipe.Get(ctx, counter)
+		keys = append(keys, counter)
 		for _, name := range CountedBy(counter) {
 			uses = append(uses, Use{Lock: name, Counter: counter})
-			all = append(all, replies{token, pipe.Get(ctx, name), pipe.Do(ctx, "pttl", name)})
+			keys = append(keys, name)
 		}
 	}
 	now := time.Now()
+	values, err := readStrings(ctx, client, keys)
+	if err != nil {
+		return nil, err
+	}
+	var held []*Use
+	for i := range uses {
+		u := &uses[i]
+		token, err := strconv.ParseUint(values[u.Counter], 10, tokenBits)
+		u.Counted = err == nil
+		u.Age = now.Sub(time.UnixMicro(int64(token)))
+		if value, ok := values[u.Lock]; ok {
+			u.Held, u.Kept = true, IsKept(value)
+			held = append(held, u)
+		}
+	}
+	if err := readLeft(ctx, client, held); err != nil {
+		return nil, err
+	}
+	return uses, nil
+}
+
+// readStrings returns the values of the keys that are strings and that the user may read.
+func readStrings(ctx context.Context, client *redis.Client, keys []string) (map[string]string, error) {
+	if len(keys) == 0 {
+		return nil, nil
+	}
+	values := make(map[string]string, len(keys))
+	all, err := client.MGet(ctx, keys...).Result()
+	for i, value := range all {
+		if text, ok := value.(string); ok {
+			values[keys[i]] = text
+		}
+	}
+	if !transport.IsAnswer(err) {
+		return values, err
+	}
+	// MGET fails as a whole if one key is denied, or if the keys are in different slots of a cluster.
+	pipe := client.Pipeline()
+	replies := make([]*redis.StringCmd, len(keys))
+	for i, key := range keys {
+		replies[i] = pipe.Get(ctx, key)
+	}
 	if err := transport.Execute(ctx, pipe); err != nil {
 		return nil, err
 	}
-	for i, r := range all {
-		u := &uses[i]
-		token, err := strconv.ParseUint(r.counter.Val(), 10, tokenBits)
-		u.Counted = err == nil
-		u.Age = now.Sub(time.UnixMicro(int64(token)))
-		u.Held = r.value.Err() == nil
-		u.Kept = IsKept(r.value.Val())
-		if left, _ := r.left.Int64(); u.Held && left == noExpiry {
+	for i, reply := range replies {
+		if reply.Err() == nil {
+			values[keys[i]] = reply.Val()
+		}
+	}
+	return values, nil
+}
+
+// readLeft sets the Left field of each held lock.
+func readLeft(ctx context.Context, client *redis.Client, held []*Use) error {
+	const noExpiry = -1 // PTTL reply for a key that never expires
+	pipe := client.Pipeline()
+	replies := make([]*redis.Cmd, len(held))
+	for i, u := range held {
+		replies[i] = pipe.Do(ctx, "pttl", u.Lock)
+	}
+	if err := transport.Execute(ctx, pipe); err != nil {
+		return err
+	}
+	for i, u := range held {
+		if left, _ := replies[i].Int64(); left == noExpiry {
 			u.Left = clock.Forever
-		} else if u.Held {
+		} else {
 			u.Left = time.Duration(min(max(left, 0), maxTTL.Milliseconds())) * time.Millisecond
 		}
 	}
-	return uses, nil
+	return nil
 }
