@@ -41,21 +41,19 @@ func BenchmarkEvery(b *testing.B) {
 			}
 		}
 	}
-	for _, jobs := range []int{1, 1000} {
-		period = time.Duration(1+jobs/500) * time.Second // long enough for all jobs
-		for _, instances := range []int{1, 3} {
-			b.Run(fmt.Sprintf("jobs=%d/instances=%d", jobs, instances), func(b *testing.B) {
-				c := startServers(b, 5)
-				base := c.measurePeriods(b, period, jobs, 1, baseline)
-				got := c.measurePeriods(b, period, jobs, instances, every)
+	for _, size := range []struct{ jobs, instances int }{{1, 1}, {1, 3}, {1, 30}, {1000, 1}, {1000, 3}} {
+		period = time.Duration(1+size.jobs/500) * time.Second // long enough for all jobs
+		b.Run(fmt.Sprintf("jobs=%d/instances=%d", size.jobs, size.instances), func(b *testing.B) {
+			c := startServers(b, 5)
+			base := c.measurePeriods(b, period, size.jobs, 1, baseline)
+			got := c.measurePeriods(b, period, size.jobs, size.instances, every)
 
-				b.ReportMetric(float64(got.delay), "ns/op")
-				b.ReportMetric(float64(base.delay), "base-ns/op")
-				b.ReportMetric(float64(got.delay)/float64(base.delay), "x-base")
-				b.ReportMetric(got.commands, "commands/job")
-				b.ReportMetric(base.commands, "base-commands/job")
-			})
-		}
+			b.ReportMetric(float64(got.delay), "ns/op")
+			b.ReportMetric(float64(base.delay), "base-ns/op")
+			b.ReportMetric(float64(got.delay)/float64(base.delay), "x-base")
+			b.ReportMetric(got.commands, "commands/job")
+			b.ReportMetric(base.commands, "base-commands/job")
+		})
 	}
 }
 
