@@ -125,10 +125,8 @@ func (m *Masters) Ask(ctx context.Context, master int, r Request) Reply {
 // arrived, the timeout elapses or ctx is done. Missing replies are reported as errors matching
 // os.ErrDeadlineExceeded.
 func (m *Masters) Gather(ctx context.Context, timeout time.Duration, n int, send func(i int, to Receiver)) []Reply {
-	g := &collector{signal: clock.NewSignal(m.clock), replies: make([]Reply, n), missing: n}
-	for i := range n {
-		g.replies[i].Err = TooLate(timeout)
-	}
+	unanswered := slices.Repeat([]Reply{{Err: TooLate(timeout)}}, n)
+	g := &collector{signal: clock.NewSignal(m.clock), replies: unanswered, missing: n}
 	for i := range n {
 		send(i, receiverFunc(func(reply Reply) { g.receive(i, reply) }))
 	}
