@@ -38,10 +38,10 @@ func TestMigrationAddsTheHolderBesideTheLastRelease(t *testing.T) {
 
 	databases := []struct {
 		driver string
-		start  func(*testing.T) (dsn string)
+		start  func(testing.TB) (dsn string)
 	}{
-		{"postgres", func(t *testing.T) string { return postgresDSN(t) }},
-		{"mysql", func(t *testing.T) string { return mariaDSN(t) }},
+		{"postgres", postgresDSN},
+		{"mysql", mariaDSN},
 		{"sqlite3", sqliteDSN},
 	}
 	guards := []struct {
