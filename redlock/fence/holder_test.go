@@ -3,6 +3,7 @@ package fence_test
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"testing"
 	"time"
 
@@ -184,4 +185,21 @@ func TestGuardsAcceptATokenOnlyFromItsFirstHolder(t *testing.T) {
 func TestStaleErrorNamesAnotherHolderOfAnEqualToken(t *testing.T) {
 	assert.EqualError(t, &fence.StaleError{Token: ourToken, Seen: ourToken},
 		"fence: stale fencing token: another holder has already used 33")
+}
+
+// A row guard looks up the holder for each row, so n rows under n locks must not cost n*n hashes.
+func TestHolderFromAllocatesNoMoreForManyLocksThanForOne(t *testing.T) {
+	allocations := func(n int) float64 {
+		var names []string
+		for i := range n {
+			names = append(names, strconv.Itoa(i))
+		}
+		all, err := redlocktest.New(t, redlock.WithTTL(time.Hour)).AcquireAll(t.Context(), names)
+		require.NoError(t, err)
+		ctx, token := all.Context(), all.Lock(names[n-1]).Token()
+		require.NotEmpty(t, fence.HolderFrom(ctx, token))
+		return testing.AllocsPerRun(100, func() { fence.HolderFrom(ctx, token) })
+	}
+
+	assert.Less(t, allocations(64), 2*allocations(1)+1)
 }
