@@ -1,0 +1,35 @@
+package redlock_test
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+func TestEveryKeepsTheOtherInstancesOutOfTheWinnersWay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tt := hourlyTimetable(t)
+		tt.job = func(ctx context.Context, _ time.Time) error { return clock.Runtime().Sleep(ctx, time.Millisecond) }
+		delays := make(chan time.Duration, 10)
+		tt.opts = []redlock.Option{redlock.WithTrace(&redlock.Trace{Granted: func(string, redlock.Token, time.Duration) {
+			if delay := time.Since(tt.start.Add(time.Hour)); delay >= 0 {
+				delays <- delay
+			}
+		}})}
+		tt.call(time.Minute, 90*time.Minute)
+		tt.call(time.Minute, 90*time.Minute)
+
+		assert.Equal(t, "1h", tt.finish())
+
+		require.Len(t, delays, 2, "turns in that period")
+		assert.Less(t, <-delays, 100*time.Millisecond, "the winner's turn")
+		assert.GreaterOrEqual(t, <-delays, 250*time.Millisecond, "the other instance's turn")
+	})
+}
