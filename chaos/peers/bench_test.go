@@ -40,13 +40,13 @@ func TestBenchPrintsEveryMeasurement(t *testing.T) {
 	// rows matches n rows of a table, and the blank line that ends it.
 	rows := func(n int, row string) string { return strings.Repeat(row, n) + `\n` }
 
-	// Five masters have six peers, of which only five run on loopback. One Redis has four. A latency
-	// table has one more row, for quorumlock.
+	// Five masters have six peers, of which only five run on loopback and on a hot lock. One Redis has
+	// four. A latency table has one more row, for quorumlock.
 	assertOutputMatches(t, []string{"bench", "--rounds=1", "--interval=1ms", "--redlock", redlock},
 		`128 callers.*four callers.*one caller.*32 clients`,
 		`Five masters: throughput, 1, 1, 1.5, 2 and 2 ms away`+header+ours+rows(6, peer),
 		`Five masters: throughput, loopback`+header+ours+rows(5, peer),
-		`Five masters: one hot lock`+header+ours+rows(6, peer),
+		`Five masters: one hot lock`+header+ours+rows(5, peer),
 		`Five masters: latency`+header+rows(7, latency),
 		`One Redis: throughput, 1.5 ms away`+header+ours+rows(4, peer),
 		`One Redis: throughput, loopback`+header+ours+rows(4, peer),

@@ -64,6 +64,7 @@
 //
 // "One hot lock": All callers want the same lock. Each holds it for 1 ms, releases it, and asks for it
 // again at once. The figure does not show whether every caller is served; "One lock, many processes" does.
+// etcd is left out, because its mutex does not exclude callers that share a session.
 //
 // "redlock run": The benchmark runs echo under the command and measures the median time until its
 // output appears. Each subsequent row adds one condition to the row above, and shows the total time.

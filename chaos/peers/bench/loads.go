@@ -18,6 +18,7 @@ type load struct {
 	clients      int
 	callers      int // number of callers that each client opens connections for in advance
 	warmUpRounds int // rounds to discard, since a client may open more connections under this load
+	sharesLock   bool // all callers want one lock
 	run          func(ctx context.Context, clients []locker, interval time.Duration) (samples []float64, err error)
 }
 
@@ -91,7 +92,7 @@ func hotLock(n, callersOfEach int) load {
 		err = callers.Wait()
 		return []float64{float64(grants) / took.Seconds()}, err
 	}
-	return load{clients: n, callers: callersOfEach, run: run}
+	return load{clients: n, callers: callersOfEach, sharesLock: true, run: run}
 }
 
 // arrivals returns a load in which callers arrive at random. Its samples are their acquisition

@@ -24,7 +24,7 @@ func (b *testbed) measure(ctx context.Context, of condition) (_ results, err err
 		return nil, err
 	}
 	running := slices.DeleteFunc(contenders(), func(c *contender) bool {
-		return c == onEtcd && at.etcd == ""
+		return c == onEtcd && (at.etcd == "" || of.load.sharesLock)
 	})
 	var opened closers
 	defer func() { err = errors.Join(err, opened.close()) }()
