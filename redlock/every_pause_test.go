@@ -33,3 +33,20 @@ func TestEveryKeepsTheOtherInstancesOutOfTheWinnersWay(t *testing.T) {
 		assert.GreaterOrEqual(t, <-delays, 250*time.Millisecond, "the other instance's turn")
 	})
 }
+
+func TestEveryRunsAPeriodWhoseLockIsReleasedShortlyBeforeItsEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const ms = time.Millisecond
+		tt := hourlyTimetable(t)
+		tt.call(0, time.Minute) // leaves the first period's mark
+		tt.at(2*time.Hour-time.Second, func() {
+			assert.NoError(t, tt.Do(t.Context(), "job", func(ctx context.Context, _ *redlock.Lock) error {
+				return clock.Runtime().Sleep(ctx, 850*ms)
+			}))
+		})
+
+		tt.call(2*time.Hour-200*ms, 2*time.Hour+time.Minute)
+
+		assert.Equal(t, "1h+59m59s 2h", tt.finish())
+	})
+}
