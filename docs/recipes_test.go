@@ -166,3 +166,30 @@ func TestBillingRunsOnceADay(t *testing.T) {
 		}
 	})
 }
+
+func exportReport(ctx context.Context, locks *redlock.Client, export func(context.Context) error) error {
+	return locks.Do(ctx, "lock:export", func(ctx context.Context, _ *redlock.Lock) error {
+		return export(ctx)
+	}, redlock.WithSlots(3), redlock.WithMaxWait(5*time.Second), redlock.WithAutoExtend(time.Hour))
+}
+
+func TestExportReportRefusesAFourthCallerWhileThreeRun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks := redlocktest.New(t)
+		export := func(ctx context.Context) error {
+			time.Sleep(6 * redlock.DefaultTTL)
+			return ctx.Err()
+		}
+		var holders sync.WaitGroup
+		for range 3 {
+			instance := locks.NewClient()
+			holders.Go(func() { assert.NoError(t, exportReport(t.Context(), instance, export), "one of the first three") })
+		}
+		time.Sleep(3 * redlock.DefaultTTL)
+
+		err := exportReport(t.Context(), locks.Client, export)
+		holders.Wait()
+
+		assert.ErrorIs(t, err, redlock.ErrHeld)
+	})
+}
