@@ -5,7 +5,6 @@ import (
 	"io"
 	"net"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -61,20 +60,21 @@ func TestTightLoopGivesEachClientItsOwnCallers(t *testing.T) {
 	}
 }
 
-func TestHotLockMakesEveryCallerAskForOneName(t *testing.T) {
-	var lock sync.Mutex
+func TestHotLockUsesOneNameAndEndsDespiteAStarvedCaller(t *testing.T) {
 	var names []string
-	client := func(_ context.Context, name string) (func() error, error) {
-		lock.Lock()
+	winner := func(_ context.Context, name string) (func() error, error) {
 		names = append(names, name)
-		return func() error { lock.Unlock(); return nil }, nil
+		return func() error { return nil }, nil
+	}
+	waiter := func(ctx context.Context, _ string) (func() error, error) {
+		<-ctx.Done()
+		return nil, ctx.Err()
 	}
 
-	// With a duration of 0, each caller acquires the lock exactly once.
-	_, err := hotLock(2, 3).run(t.Context(), []locker{client, client}, 0)
+	perSecond, err := hotLock(2, 1).run(t.Context(), []locker{winner, waiter}, 5*hotHold)
 
 	require.NoError(t, err)
-	require.Len(t, names, 6)
+	assert.Positive(t, perSecond[0])
 	assert.Len(t, slices.Compact(names), 1, "different names")
 }
 

@@ -60,33 +60,36 @@ func hotLock(n, callersOfEach int) load {
 			return nil, err
 		}
 		defer timer.close()
+		round, end := context.WithCancel(ctx)
+		defer end()
 		name, start := newName(), time.Now()
 		var mu sync.Mutex
 		var grants int
 		var took time.Duration
-		// hold counts a grant, unless the round is over and the last waiters are just being served.
 		hold := func() error {
 			mu.Lock()
 			defer mu.Unlock()
-			if took >= hotIntervals*interval {
+			if round.Err() != nil {
 				return nil
 			}
-			grants, took = grants+1, time.Since(start)
+			if grants, took = grants+1, time.Since(start); took >= hotIntervals*interval {
+				defer end() // rueidislock may never wake its last waiters
+			}
 			return timer.sleepUntil(time.Now().Add(hotHold))
 		}
 		var callers errgroup.Group
 		for caller := range n * callersOfEach {
-			callers.Go(func() error {
-				for more := true; more; more = time.Since(start) < hotIntervals*interval {
-					release, err := clients[caller%n](ctx, name)
-					if err != nil {
-						return err
-					}
-					if err := errors.Join(hold(), release()); err != nil {
-						return err
+			callers.Go(func() (err error) {
+				for err == nil && round.Err() == nil {
+					var release func() error
+					if release, err = clients[caller%n](round, name); err == nil {
+						err = errors.Join(hold(), release())
 					}
 				}
-				return nil
+				if round.Err() != nil { // the end of the round interrupts the calls
+					return ctx.Err()
+				}
+				return err
 			})
 		}
 		err = callers.Wait()
