@@ -16,8 +16,8 @@ import (
 // least one sample.
 type load struct {
 	clients      int
-	callers      int // number of callers that each client opens connections for in advance
-	warmUpRounds int // rounds to discard, since a client may open more connections under this load
+	callers      int  // number of callers that each client opens connections for in advance
+	warmUpRounds int  // rounds to discard, since a client may open more connections under this load
 	sharesLock   bool // all callers want one lock
 	run          func(ctx context.Context, clients []locker, interval time.Duration) (samples []float64, err error)
 }
