@@ -6,7 +6,7 @@ replace github.com/quorumlock/quorumlock => ../../..
 
 require (
 	github.com/alicebob/miniredis/v2 v2.40.0
-	github.com/quorumlock/quorumlock v0.0.0-20270105182820-7d8711a9f431
+	github.com/quorumlock/quorumlock v0.0.0-20270105193429-87fc164e4389
 	github.com/go-sql-driver/mysql v1.11.0
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/jmoiron/sqlx v1.4.0
