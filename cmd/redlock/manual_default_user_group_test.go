@@ -24,17 +24,8 @@ const defaultUserWithoutPassword = "user default on nopass ~* +@all"
 func TestDefaultUserStepsKeepAGroupAvailable(t *testing.T) {
 	t.Parallel()
 	g := startGroupWithoutPassword(t)
-	running := g.connect()
 
-	for _, change := range g.documentedChanges() {
-		applyEverywhere(change)
-
-		g.dropLinks()
-		g.awaitLinks(change.text)
-		g.assertLockingWorks(running)
-	}
-
-	g.requireRestartsAndFailoverWork()
+	g.requireAvailableThroughout(g.documentedChanges())
 }
 
 // The replicas already have their own user, so the operator skips each step whose condition names them.
@@ -42,13 +33,19 @@ func TestDefaultUserStepsKeepAGroupAvailableIfOnlyItsSentinelsUseThatUser(t *tes
 	t.Parallel()
 	const replicaLogin = "user replica on >secret +psync +replconf +ping\nmasteruser replica\nmasterauth secret\n"
 	g := startGroupWithLogins(t, defaultUserWithoutPassword+"\n"+replicaLogin, "")
-	running := g.connect()
 	steps := g.stepsOf("The default user")
 	numbered := regexp.MustCompile(`\n\d\. `).Split(steps.Text, -1)
 	isForReplicas := regexp.MustCompile(`^If [^.]*replicas[^.]*log in as`).MatchString
 	steps.Text = strings.Join(slices.DeleteFunc(numbered, isForReplicas), "\n")
 
-	for _, change := range g.changesIn(steps) {
+	g.requireAvailableThroughout(g.changesIn(steps))
+}
+
+// requireAvailableThroughout applies the changes beside a running client. Locking must work after each
+// of them although the links drop, and after restarts and a failover at the end.
+func (g *groupWithUsers) requireAvailableThroughout(changes []groupChange) {
+	running := g.connect()
+	for _, change := range changes {
 		applyEverywhere(change)
 
 		g.dropLinks()
