@@ -34,7 +34,8 @@ type system struct {
 	// pending holds the waits longer than checkInterval, in no order.
 	pending []*systemTimer
 
-	// origin is no later than any pending wait's origin, on either clock. See [system.readWithOrigin].
+	// origin is a lower bound for the origins of all pending waits. Until the current origin passes it, no
+	// wait can be overdue, and check skips them. See [system.readWithOrigin].
 	origin Reading
 
 	// checking is set while a call to check is scheduled.
