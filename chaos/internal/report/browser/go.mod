@@ -5,7 +5,7 @@ go 1.26.0
 replace github.com/quorumlock/quorumlock => ../../../..
 
 require (
-	github.com/quorumlock/quorumlock v0.0.0-20270105193429-87fc164e4389
+	github.com/quorumlock/quorumlock v0.0.0-20270105194540-a31ddeb01fc2
 	github.com/chromedp/cdproto v0.0.0-20240202021202-6d0b6a386732
 	github.com/chromedp/chromedp v0.9.5 // recent versions have a different API
 	github.com/stretchr/testify v1.12.1
