@@ -44,8 +44,8 @@ func Build(ctx context.Context, root string) (*Engine, error) {
 	license, _ := os.ReadFile(filepath.Join(goroot, "LICENSE"))
 	module, err3 := os.ReadFile(file)
 	var compressed bytes.Buffer
-	w := gzip.NewWriter(&compressed)
-	w.Write(module) // any error is reported by Close
+	w, _ := gzip.NewWriterLevel(&compressed, 8) // keeps the page below 10 MB; 9 takes seven times as long
+	w.Write(module)                             // any error is reported by Close
 	if err := errors.Join(err1, err2, err3, w.Close()); err != nil {
 		return nil, err
 	}
