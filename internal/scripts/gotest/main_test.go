@@ -35,9 +35,9 @@ func Test(t *testing.T) { os.WriteFile(os.Getenv("QUORUMLOCK_SKIPS"), []byte("no
 func TestRunContinuesAfterAFailedModuleAndCountsTheSkips(t *testing.T) {
 	t.Chdir(t.TempDir())
 	require.NoError(t, os.CopyFS(".", fstest.MapFS{
-		"go.mod":                {Data: []byte("module root\ngo 1.26")},
+		"go.mod":                {Data: []byte("module root\ngo 1.27")},
 		"root_test.go":          {Data: []byte("package root\nvar _ = doesNotCompile")},
-		"nested/go.mod":         {Data: []byte("module nested\ngo 1.26")},
+		"nested/go.mod":         {Data: []byte("module nested\ngo 1.27")},
 		"nested/nested_test.go": {Data: []byte(skippingTest)},
 	}))
 	t.Setenv("QUORUMLOCK_TAGS", "fromci")

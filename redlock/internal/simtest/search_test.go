@@ -14,7 +14,7 @@ import (
 
 	"github.com/redis/go-redis/v9/logging"
 	"github.com/stretchr/testify/require"
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/quorumlock/quorumlock/redlock/internal/simtest/internal/plan"
 	"github.com/quorumlock/quorumlock/redlock/internal/simtest/internal/verify"

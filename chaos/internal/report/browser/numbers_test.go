@@ -116,7 +116,7 @@ func TestPageShowsTheRecordedTableWithoutScriptsOrEngine(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			p := openPlayground(t, phoneWidth, tt.save)
 
-			p.do(t, &emulation.SetScriptExecutionDisabledParams{Value: true})
+			p.send(t, emulation.SetScriptExecutionDisabled, emulation.SetScriptExecutionDisabledParams{Value: true})
 			p.do(t, chromedp.Reload())
 			p.click("#n-sheet summary")
 
@@ -151,6 +151,6 @@ func (p player) removeUnselectedOptions() {
 
 // textBelowPlayground returns the rendered text of everything that follows the playground.
 func (p player) textBelowPlayground() string {
-	texts := evaluate[[]string](p.T, p.tab, mapOver("#try ~ :not(script, style)", `e => e.innerText`))
+	texts := p.evaluate[[]string](p.T, mapOver("#try ~ :not(script, style)", `e => e.innerText`))
 	return strings.Join(texts, " ")
 }

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/chromedp/cdproto/cdp"
 	"github.com/chromedp/cdproto/emulation"
 	cdplog "github.com/chromedp/cdproto/log"
 	"github.com/chromedp/cdproto/network"
@@ -145,7 +146,7 @@ func TestPageFitsPaper(t *testing.T) {
 	const paper = 1031 // the printable width of A4 in landscape, in pixels of 1/96 inch
 	tab := openTab(t, smallPage(t), paper, 700)
 
-	tab.do(t, &emulation.SetEmulatedMediaParams{Media: "print"})
+	tab.send(t, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Media: "print"})
 	tab.scrollTo(t, "#sim")
 
 	tab.assertFits(t)
@@ -160,7 +161,7 @@ func TestPageCellOpensItsRun(t *testing.T) {
 	for _, scripts := range []bool{true, false} {
 		t.Run(fmt.Sprintf("scripts=%t", scripts), func(t *testing.T) {
 			tab := openTab(t, path, desktopWidth, windowHeight)
-			tab.do(t, &emulation.SetScriptExecutionDisabledParams{Value: !scripts})
+			tab.send(t, emulation.SetScriptExecutionDisabled, emulation.SetScriptExecutionDisabledParams{Value: !scripts})
 			tab.do(t, chromedp.Reload())
 			require.False(t, tab.isVisible(t, story), "the story must be folded at first")
 
@@ -269,7 +270,7 @@ func startBrowser(path string) {
 		chromedp.Flag("disable-component-update", true))
 	allocator, stop := chromedp.NewExecAllocator(context.Background(), options...)
 	browser.ctx, _ = chromedp.NewContext(allocator)
-	browser.err = chromedp.Run(browser.ctx)
+	browser.err = chromedp.Do(browser.ctx)
 	browser.stop = func() error {
 		defer stop()
 		return chromedp.Cancel(browser.ctx)
@@ -298,12 +299,13 @@ type tab struct {
 // openTab opens a file in a new tab. The test must have called needBrowser.
 func openTab(t *testing.T, path string, width, height int64) *tab {
 	t.Helper()
-	ctx, cancel := chromedp.NewContext(browser.ctx)
+	tab := &tab{url: "file://" + path, width: width}
+	// A listener receives an event before the next command returns. The iterators of chromedp.Console
+	// and chromedp.Events can lag behind, so an assertion could miss an error.
+	ctx, cancel := chromedp.NewContext(browser.ctx, chromedp.WithListener(tab.record))
 	t.Cleanup(cancel)
-	tab := &tab{ctx: ctx, url: "file://" + path, width: width}
-	chromedp.ListenTarget(ctx, tab.record)
-	tab.do(t, network.Enable(), runtime.Enable(), cdplog.Enable(),
-		chromedp.EmulateViewport(width, height), chromedp.Navigate(tab.url))
+	tab.ctx = ctx
+	tab.do(t, chromedp.EmulateViewport(width, height), chromedp.Navigate(tab.url))
 	return tab
 }
 
@@ -324,15 +326,23 @@ func (tab *tab) record(event any) {
 }
 
 // do runs browser actions that must succeed.
-func (tab *tab) do(t *testing.T, actions ...chromedp.Action) {
+func (tab *tab) do(t *testing.T, actions ...chromedp.Action[chromedp.Void]) {
 	t.Helper()
-	require.NoError(t, chromedp.Run(tab.ctx, actions...))
+	require.NoError(t, chromedp.Do(tab.ctx, actions...))
+}
+
+// send sends a DevTools protocol command that must succeed.
+func (tab *tab) send[P any](t *testing.T, command cdp.Command[P, cdp.Empty], params P) {
+	t.Helper()
+	_, err := chromedp.Call(tab.ctx, command, params)
+	require.NoError(t, err)
 }
 
 // evaluate returns the value of a JavaScript expression in the page.
-func evaluate[T any](t *testing.T, tab *tab, expression string) (value T) {
+func (tab *tab) evaluate[T any](t *testing.T, expression string, options ...chromedp.EvaluateOption) T {
 	t.Helper()
-	tab.do(t, chromedp.Evaluate(expression, &value))
+	value, err := chromedp.Run(tab.ctx, chromedp.Evaluate[T](expression, options...))
+	require.NoError(t, err)
 	return value
 }
 
@@ -350,13 +360,13 @@ func mapOver(selector, function string) string {
 // await waits until a JavaScript predicate is true of an element.
 func (tab *tab) await(t *testing.T, selector, predicate string) {
 	t.Helper()
-	tab.do(t, chromedp.Poll(callOn(selector, predicate), nil, chromedp.WithPollingTimeout(0)))
+	tab.do(t, chromedp.Poll[chromedp.Void](callOn(selector, predicate), chromedp.WithPollingTimeout(0)))
 }
 
 // forEach calls a JavaScript function with each matching element.
 func (tab *tab) forEach(t *testing.T, selector, function string) {
 	t.Helper()
-	tab.do(t, chromedp.Evaluate(fmt.Sprintf(`document.querySelectorAll(%q).forEach(%s)`, selector, function), nil))
+	tab.evaluate[chromedp.Void](t, fmt.Sprintf(`document.querySelectorAll(%q).forEach(%s)`, selector, function))
 }
 
 func (tab *tab) unfoldAll(t *testing.T) {
@@ -368,17 +378,17 @@ func (tab *tab) unfoldAll(t *testing.T) {
 
 func (tab *tab) scrollTo(t *testing.T, selector string) {
 	t.Helper()
-	tab.do(t, chromedp.Evaluate(callOn(selector, `e => e.scrollIntoView()`), nil))
+	tab.evaluate[chromedp.Void](t, callOn(selector, `e => e.scrollIntoView()`))
 }
 
 func (tab *tab) pressEnter(t *testing.T, selector string) {
 	t.Helper()
-	tab.do(t, chromedp.Focus(selector, chromedp.ByQuery), chromedp.KeyEvent("\r"))
+	tab.do(t, chromedp.Focus(chromedp.CSS(selector)), chromedp.KeyEvent("\r"))
 }
 
 func (tab *tab) count(t *testing.T, selector string) int {
 	t.Helper()
-	return evaluate[int](t, tab, fmt.Sprintf(`document.querySelectorAll(%q).length`, selector))
+	return tab.evaluate[int](t, fmt.Sprintf(`document.querySelectorAll(%q).length`, selector))
 }
 
 // An elementBox is an element's place in the window, in pixels.
@@ -386,7 +396,7 @@ type elementBox struct{ Top, Bottom, Left, Width, Height float64 }
 
 func (tab *tab) boxOf(t *testing.T, selector string) elementBox {
 	t.Helper()
-	return evaluate[elementBox](t, tab, callOn(selector, `e => {
+	return tab.evaluate[elementBox](t, callOn(selector, `e => {
 		const box = e.getBoundingClientRect();
 		return {Top: box.top, Bottom: box.bottom, Left: box.left, Width: box.width, Height: box.height};
 	}`))
@@ -394,18 +404,18 @@ func (tab *tab) boxOf(t *testing.T, selector string) elementBox {
 
 func (tab *tab) bottomEdges(t *testing.T, selector string) []float64 {
 	t.Helper()
-	return evaluate[[]float64](t, tab, mapOver(selector, `e => e.getBoundingClientRect().bottom`))
+	return tab.evaluate[[]float64](t, mapOver(selector, `e => e.getBoundingClientRect().bottom`))
 }
 
 func (tab *tab) isVisible(t *testing.T, selector string) bool {
 	t.Helper()
-	return evaluate[bool](t, tab, callOn(selector, `e => e !== null && e.checkVisibility()`))
+	return tab.evaluate[bool](t, callOn(selector, `e => e !== null && e.checkVisibility()`))
 }
 
 // isLegible scrolls to an element, and reports whether it is then on the screen and large enough.
 func (tab *tab) isLegible(t *testing.T, selector string) bool {
 	t.Helper()
-	return evaluate[bool](t, tab, callOn(selector, `e => {
+	return tab.evaluate[bool](t, callOn(selector, `e => {
 		if (!e?.checkVisibility()) return false;
 		e.scrollIntoView({block: 'center', inline: 'center'});
 		const box = e.getBoundingClientRect();
@@ -418,7 +428,7 @@ func (tab *tab) isLegible(t *testing.T, selector string) bool {
 // startsOnScreen reports whether an element's top edge is visible without scrolling.
 func (tab *tab) startsOnScreen(t *testing.T, selector string) bool {
 	t.Helper()
-	return evaluate[bool](t, tab, callOn(selector, `e => {
+	return tab.evaluate[bool](t, callOn(selector, `e => {
 		if (!e?.checkVisibility()) return false;
 		const top = e.getBoundingClientRect().top;
 		return top >= 0 && top < innerHeight;
@@ -428,7 +438,7 @@ func (tab *tab) startsOnScreen(t *testing.T, selector string) bool {
 // smallestFontSize returns the size in pixels of the smallest visible text, or 0 if there is none.
 func (tab *tab) smallestFontSize(t *testing.T) float64 {
 	t.Helper()
-	return evaluate[float64](t, tab, callOn("body", `body => {
+	return tab.evaluate[float64](t, callOn("body", `body => {
 		let least = 0;
 		const walk = document.createTreeWalker(body, NodeFilter.SHOW_TEXT);
 		while (walk.nextNode()) {
@@ -445,14 +455,14 @@ func (tab *tab) smallestFontSize(t *testing.T) float64 {
 func (tab *tab) backgroundInDarkMode(t *testing.T, media string) string {
 	t.Helper()
 	dark := []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: "dark"}}
-	tab.do(t, &emulation.SetEmulatedMediaParams{Media: media, Features: dark})
-	return evaluate[string](t, tab, `getComputedStyle(document.body).backgroundColor`)
+	tab.send(t, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Media: media, Features: dark})
+	return tab.evaluate[string](t, `getComputedStyle(document.body).backgroundColor`)
 }
 
 // assertFits checks that the page is no wider than its window, and that its text is legible.
 func (tab *tab) assertFits(t *testing.T) {
 	t.Helper()
-	pageWidth := evaluate[int64](t, tab, `document.documentElement.scrollWidth`)
+	pageWidth := tab.evaluate[int64](t, `document.documentElement.scrollWidth`)
 	assert.LessOrEqual(t, pageWidth, tab.width, "width of the page")
 	assert.GreaterOrEqual(t, tab.smallestFontSize(t), 10.0, "smallest font size at %d px", tab.width)
 }

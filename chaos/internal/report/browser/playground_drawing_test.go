@@ -15,7 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/assert"
 
@@ -72,10 +71,9 @@ type edge struct{ Earliest, Latest float64 }
 func (e edge) isAt(t time.Duration) bool { return e.Earliest <= float64(t) && float64(t) <= e.Latest }
 
 // draw shows the run at an address, and measures its picture.
-func (p player) draw(address string) (d drawing) {
-	await := func(params *runtime.EvaluateParams) *runtime.EvaluateParams { return params.WithAwaitPromise(true) }
-	p.do(p.T, chromedp.Evaluate(fmt.Sprintf("measureDrawing(%q, %q)", address, pictureLabels), &d, await))
-	return d
+func (p player) draw(address string) drawing {
+	measure := fmt.Sprintf("measureDrawing(%q, %q)", address, pictureLabels)
+	return p.evaluate[drawing](p.T, measure, chromedp.EvalAwaitPromise)
 }
 
 func (d drawing) assertAgreesWith(t *testing.T, r *play.Run) {

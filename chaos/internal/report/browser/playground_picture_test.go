@@ -141,7 +141,7 @@ func TestPageDrawsWhatDecidesARunWithoutReadingItsText(t *testing.T) {
 	for _, run := range decidedRuns {
 		p.open(run.address)
 
-		labels := fmt.Sprint(evaluate[[]string](t, p.tab, mapOver(pictureLabels, `e => e.textContent`)))
+		labels := fmt.Sprint(p.evaluate[[]string](t, mapOver(pictureLabels, `e => e.textContent`)))
 		for _, text := range run.want {
 			assert.Contains(t, labels, text, run.name)
 		}

@@ -58,10 +58,10 @@ func openPlayground(t *testing.T, width int64, save pageSaver) player {
 }
 
 // value returns the value of a JavaScript expression, which must be a string.
-func (p player) value(expression string) string { return evaluate[string](p.T, p.tab, expression) }
+func (p player) value(expression string) string { return p.evaluate[string](p.T, expression) }
 
 // run evaluates a JavaScript expression for its side effects.
-func (p player) run(expression string) { p.value(expression + ", ''") }
+func (p player) run(expression string) { p.evaluate[chromedp.Void](p.T, expression) }
 
 // goTo sets the fragment of the page's address.
 func (p player) goTo(fragment string) { p.run(fmt.Sprintf("location.hash = %q", fragment)) }
@@ -119,19 +119,17 @@ func (p player) press(selector, keys string, options ...chromedp.KeyOption) {
 type dragFunc func(p player, from, to point)
 
 func (p player) dragMouse(from, to point) {
-	p.do(p.T,
-		chromedp.MouseEvent("mousePressed", from.X, from.Y, chromedp.ButtonLeft, chromedp.ClickCount(1)),
-		chromedp.MouseEvent("mouseMoved", to.X, to.Y, chromedp.ButtonLeft),
-		chromedp.MouseEvent("mouseReleased", to.X, to.Y, chromedp.ButtonLeft))
+	const moves = 1 // so that an assertion cannot pass on the run of an intermediate position
+	p.do(p.T, chromedp.DragAndDropXY(from.X, from.Y, to.X, to.Y, moves))
 }
 
 func (p player) dragFinger(from, to point) {
-	for _, touch := range []*input.DispatchTouchEventParams{
+	for _, touch := range []input.DispatchTouchEventParams{
 		{Type: "touchStart", TouchPoints: []*input.TouchPoint{{X: from.X, Y: from.Y}}},
 		{Type: "touchMove", TouchPoints: []*input.TouchPoint{{X: to.X, Y: to.Y}}},
 		{Type: "touchEnd", TouchPoints: []*input.TouchPoint{}},
 	} {
-		p.do(p.T, touch)
+		p.send(p.T, input.DispatchTouchEvent, touch)
 	}
 }
 
@@ -152,7 +150,7 @@ func (p player) assertMatchesReplay() {
 	}
 
 	p.awaitText("story", want.Story)
-	events := evaluate[[]string](p.T, p.tab, mapOver("#p-events span", `e => e.textContent`))
+	events := p.evaluate[[]string](p.T, mapOver("#p-events span", `e => e.textContent`))
 	assert.Equal(p.T, wantEvents, events, want.Story)
 }
 
@@ -172,7 +170,7 @@ func (p player) awaitScenario(scenario string, servers overview.Column, guard ch
 	p.awaitVisible("#p-guard", string(guard))
 
 	result := p.boxOf(p.T, "#p-result")
-	screenBottom := evaluate[float64](p.T, p.tab, "innerHeight")
+	screenBottom := p.evaluate[float64](p.T, "innerHeight")
 	assert.GreaterOrEqual(p.T, result.Top, 0.0, "the outcome of %s must be on the screen", scenario)
 	assert.LessOrEqual(p.T, result.Bottom, screenBottom, "the outcome of %s must be on the screen", scenario)
 }
@@ -212,12 +210,12 @@ func (p player) laneOf(master rune) float64 {
 
 // bottomOnPage returns the distance from the top of the page to an element's bottom edge.
 func (p player) bottomOnPage(selector string) float64 {
-	return evaluate[float64](p.T, p.tab, callOn(selector, `e => e.getBoundingClientRect().bottom + scrollY`))
+	return p.evaluate[float64](p.T, callOn(selector, `e => e.getBoundingClientRect().bottom + scrollY`))
 }
 
 // isTouchable reports whether an element is large enough for a finger, and is not covered by another.
 func (p player) isTouchable(selector string) bool {
-	return evaluate[bool](p.T, p.tab, callOn(selector, `e => {
+	return p.evaluate[bool](p.T, callOn(selector, `e => {
 		const minSize = 44, reach = minSize / 2 - 1;
 		e.scrollIntoView({block: 'center'});
 		const box = e.getBoundingClientRect();
@@ -230,7 +228,7 @@ func (p player) isTouchable(selector string) bool {
 
 // clippedParts lists the visible parts of the replay that overflow by more than a pixel.
 func (p player) clippedParts() []string {
-	return evaluate[[]string](p.T, p.tab, callOn("#p-scroll", `scroller => {
+	return p.evaluate[[]string](p.T, callOn("#p-scroll", `scroller => {
 		const frame = scroller.getBoundingClientRect();
 		const clipped = [];
 		for (const e of document.querySelectorAll('#p-picture, .p-op, .p-note, .p-fault span')) {
@@ -245,7 +243,7 @@ func (p player) clippedParts() []string {
 // preferMotion sets the reader's preference for animations.
 func (p player) preferMotion(value string) {
 	preference := []*emulation.MediaFeature{{Name: "prefers-reduced-motion", Value: value}}
-	p.do(p.T, &emulation.SetEmulatedMediaParams{Features: preference})
+	p.send(p.T, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: preference})
 }
 
 // recordCaptions starts a new recording of every caption and lane label that the page shows.

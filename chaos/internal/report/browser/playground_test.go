@@ -11,7 +11,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/chromedp/cdproto/input"
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 	"github.com/stretchr/testify/assert"
@@ -268,7 +267,7 @@ func TestPageWorksWithOnlyAKeyboard(t *testing.T) {
 
 	// Stretch the pause.
 	const fromMS, toMS, stepMS = 180, 420, 20
-	p.press(".p-fault", strings.Repeat(kb.ArrowRight, (toMS-fromMS)/stepMS), chromedp.KeyModifiers(input.ModifierShift))
+	p.press(".p-fault", strings.Repeat(kb.ArrowRight, (toMS-fromMS)/stepMS), chromedp.KeyModifiers(kb.ModifierShift))
 	p.awaitText("command", fmt.Sprintf("1@write:pause,%dms", toMS))
 	p.awaitText("outcome", "breaks")
 
@@ -405,7 +404,7 @@ func TestPageAddsAFaultWhereItIsDroppedOrSaysWhyNot(t *testing.T) {
 	p := openPlayground(t, desktopWidth, report.SavePlayground)
 	lanes := map[string]int{"master C": 3, "client 2": 7, "database": 8}
 
-	for _, fault := range evaluate[[]string](t, p.tab, mapOver("#p-palette button", `e => e.name`)) {
+	for _, fault := range p.evaluate[[]string](t, mapOver("#p-palette button", `e => e.name`)) {
 		for lane, position := range lanes {
 			p.open(ownFaults("no-guard", "1@write:pause,10ms"))
 			target := p.center(fmt.Sprintf("#p-names > :nth-child(%d)", position))
@@ -413,7 +412,7 @@ func TestPageAddsAFaultWhereItIsDroppedOrSaysWhyNot(t *testing.T) {
 			p.dragMouse(p.center(fmt.Sprintf("#p-palette [name=%q]", fault)), point{X: target.X + 200, Y: target.Y})
 
 			p.awaitText("hint", " ")
-			added := evaluate[[]string](t, p.tab, mapOver(".p-fault", `e => e.title.split(':')[0]`))[1:]
+			added := p.evaluate[[]string](t, mapOver(".p-fault", `e => e.title.split(':')[0]`))[1:]
 			needsMaster := fault == "lost packets" || fault == "empty restart" || fault == "lost disk"
 			if lane == "database" || needsMaster && lane == "client 2" {
 				assert.Empty(t, added, "%s on %s", fault, lane)
@@ -443,7 +442,7 @@ func TestPageSaysThatAFaultCanHitOnlyTheCurrentMaster(t *testing.T) {
 	p.dragMouse(hang, point{X: picture.Left + picture.Width - 20, Y: hang.Y})
 
 	p.awaitText("hint", " ") // any hint, once the run has finished
-	moved := evaluate[[]string](t, p.tab, mapOver(".p-fault", `e => e.title`))[1]
+	moved := p.evaluate[[]string](t, mapOver(".p-fault", `e => e.title`))[1]
 	assert.Contains(t, moved, "master A2", "a fault that is dragged along its lane follows the failover")
 }
 

@@ -27,7 +27,7 @@ func TestPageOfAShortRunTakesAQuarterOfAnHourToRead(t *testing.T) {
 	const maxWords = 15 * 220
 	tab := openShortPage(t, desktopWidth)
 
-	text := evaluate[string](t, tab, `document.body.innerText`) // omits what is folded
+	text := tab.evaluate[string](t, `document.body.innerText`) // omits what is folded
 
 	assert.LessOrEqual(t, len(strings.Fields(text)), maxWords)
 	assert.Contains(t, text, "Does a fencing token protect the data?", "the claims must not be folded")
@@ -43,10 +43,10 @@ func TestPageOfAShortRunShowsEachScenarioWithItsPictures(t *testing.T) {
 			for _, row := range overview.Rows() {
 				assert.True(t, tab.isLegible(t, "#scenario-"+row.Scenario+" .timeline .chip"), row.Scenario)
 			}
-			assert.Equal(t, none, evaluate[[]string](t, tab, mapOver(pictures, coveredLabels)), "covered labels")
-			assert.Equal(t, none, evaluate[[]string](t, tab, mapOver("figure .scroll",
+			assert.Equal(t, none, tab.evaluate[[]string](t, mapOver(pictures, coveredLabels)), "covered labels")
+			assert.Equal(t, none, tab.evaluate[[]string](t, mapOver("figure .scroll",
 				`e => e.scrollWidth > e.clientWidth ? e.closest('section').id : ''`)), "pictures that need scrolling")
-			misses := evaluate[[]float64](t, tab, mapOver(pictures+" .flight svg", arrowMiss))
+			misses := tab.evaluate[[]float64](t, mapOver(pictures+" .flight svg", arrowMiss))
 			assert.InDeltaSlice(t, make([]float64, 2), misses, 2, "pixels by which the arrows miss")
 			tab.assertFits(t)
 		})
@@ -57,7 +57,7 @@ func TestPageOfAShortRunHasNoEmptySection(t *testing.T) {
 	tab := openShortPage(t, desktopWidth)
 	tab.unfoldAll(t)
 
-	empty := evaluate[[]string](t, tab, mapOver("section, details, div, figure, p, ul, ol, dl, table", `e => {
+	empty := tab.evaluate[[]string](t, mapOver("section, details, div, figure, p, ul, ol, dl, table", `e => {
 		const content = e.cloneNode(true);
 		content.querySelectorAll('h2, h3, h5, summary, figcaption, caption, [scope^=col]').forEach(h => h.remove());
 		return content.textContent.trim() ? '' : e.outerHTML;
@@ -68,7 +68,7 @@ func TestPageOfAShortRunHasNoEmptySection(t *testing.T) {
 
 func TestPageOfAShortRunOpensTheTargetOfEachLink(t *testing.T) {
 	tab := openShortPage(t, desktopWidth)
-	links := evaluate[[]string](t, tab, mapOver(`:is(header, #scenarios) a[href^="#"]`, `e => e.getAttribute('href')`))
+	links := tab.evaluate[[]string](t, mapOver(`:is(header, #scenarios) a[href^="#"]`, `e => e.getAttribute('href')`))
 	require.NotEmpty(t, links)
 
 	for _, link := range links {

@@ -71,8 +71,8 @@ func TestPageTimelineLabelsDoNotCoverEachOther(t *testing.T) {
 				}
 				tab.unfoldAll(t)
 
-				covered := evaluate[[]string](t, tab, mapOver(".run .timeline", coveredLabels))
-				misses := evaluate[[]float64](t, tab, mapOver(".run .flight svg", arrowMiss))
+				covered := tab.evaluate[[]string](t, mapOver(".run .timeline", coveredLabels))
+				misses := tab.evaluate[[]float64](t, mapOver(".run .flight svg", arrowMiss))
 
 				assert.Equal(t, make([]string, timelines), covered, "covered labels of each timeline")
 				require.Len(t, misses, 4, "each run of delayed-write has an arrow")

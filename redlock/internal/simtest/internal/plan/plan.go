@@ -13,7 +13,7 @@ import (
 	"slices"
 	"time"
 
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/quorumlock/quorumlock/internal/change"
 	"github.com/quorumlock/quorumlock/quorum"
