@@ -1,7 +1,6 @@
 package redlocktest_test
 
 import (
-	"bytes"
 	"context"
 	"database/sql"
 	"database/sql/driver"
@@ -11,7 +10,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"runtime/debug"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -42,8 +40,8 @@ func onOldDriver(f func(context.Context, *sql.DB) error) redlocktest.Scenario {
 	}
 }
 
-// The fake driver has three optional features: Ping, an extra method on its rows, and a converter for
-// arguments. The call under test uses all three, and checks them as it goes.
+// The fake driver has three optional features: Ping, rows that scan their own columns, and a converter
+// for arguments. The call under test uses all three, and checks them as it goes.
 func TestOpenDBKeepsTheDriversOptionalFeatures(t *testing.T) {
 	incrementAndCheckFeatures := func(_ context.Context, db *sql.DB) error {
 		assert.ErrorIs(t, db.Ping(), errPinged, "Ping must reach the driver")
@@ -55,14 +53,13 @@ func TestOpenDBKeepsTheDriversOptionalFeatures(t *testing.T) {
 		defer tx.Rollback()
 
 		var n int64
-		var unwrapped bool
-		if err := tx.QueryRow("SELECT n").Scan(&n, &unwrapped); err != nil {
+		var step amount // only the driver can scan this type
+		if err := tx.QueryRow("SELECT n").Scan(&n, &step); err != nil {
 			return err
 		}
-		assert.True(t, unwrapped, "package sql must get the driver's own rows, because a copy would lack FutureMethod")
 
 		// This fails unless the driver's converter gets to turn the amount into a number.
-		if _, err := tx.Exec("UPDATE n", amount{n + 1}); err != nil {
+		if _, err := tx.Exec("UPDATE n", amount{n + step.n}); err != nil {
 			return err
 		}
 		return tx.Commit()
@@ -75,6 +72,7 @@ func TestOpenDBKeepsTheDriversOptionalFeatures(t *testing.T) {
 	assert.Regexp(t, `A UPDATE n \[101\]`, report.String())
 	assert.Regexp(t, `B UPDATE n \[101\]`, report.String())
 	assert.Contains(t, report.String(), "The state is 101")
+	assert.Contains(t, report.String(), "SELECT n -> (100, ?) (200, ?) (300, ?)", "the call read only the first row")
 }
 
 func TestExploreExplainsWhyRawFails(t *testing.T) {
@@ -92,21 +90,17 @@ func TestExploreExplainsWhyRawFails(t *testing.T) {
 	assert.Contains(t, report.Fatal, "sql.Conn.Raw cannot expose the driver's connection. Open the database yourself")
 }
 
-// A new release of Go may add an optional interface, which the wrapper of a connection or a statement
-// must then pass on. Rows and results need no change, because the caller can get the driver's own.
+// A new release of Go may add an optional interface, which the wrappers must then pass on.
 func TestOpenDBKnowsEveryInterfaceOfPackageDriver(t *testing.T) {
 	known := strings.Fields(`Driver DriverContext Connector Tx Result ColumnConverter NamedValueChecker
 		Conn ConnBeginTx ConnPrepareContext Pinger Execer ExecerContext Queryer QueryerContext SessionResetter Validator
-		Stmt StmtExecContext StmtQueryContext`)
+		Stmt StmtExecContext StmtQueryContext
+		Rows RowsColumnScanner RowsNextResultSet RowsColumnTypeScanType RowsColumnTypeDatabaseTypeName
+		RowsColumnTypeLength RowsColumnTypeNullable RowsColumnTypePrecisionScale`)
 
 	declared := interfacesOfPackageDriver(t)
 
-	assert.GreaterOrEqual(t, len(declared), len(known), "interfaces found in driver.go")
-	for _, name := range declared {
-		if !strings.HasPrefix(name, "Rows") {
-			assert.Contains(t, known, name, "OpenDB does not know driver.%s", name)
-		}
-	}
+	assert.ElementsMatch(t, known, declared)
 }
 
 // interfacesOfPackageDriver returns the exported interfaces in the installed database/sql/driver/driver.go.
@@ -153,28 +147,36 @@ func (oldStatement) Close() error                                { return nil }
 func (oldStatement) NumInput() int                               { return -1 }
 func (s oldStatement) ColumnConverter(int) driver.ValueConverter { return s }
 func (oldStatement) ConvertValue(v any) (driver.Value, error)    { return v.(amount).n, nil }
-func (oldStatement) Query([]driver.Value) (driver.Rows, error)   { return new(futureRows), nil }
+func (oldStatement) Query([]driver.Value) (driver.Rows, error)   { return new(scanningRows), nil }
 
 func (oldStatement) Exec(args []driver.Value) (driver.Result, error) {
 	oldNumber.Store(args[0].(int64))
 	return driver.ResultNoRows, nil
 }
 
-// futureRows is a result of one row. FutureMethod stands for an optional interface that a later
-// release of Go may add. The column "unwrapped" is true if package sql has called Next, rather than
-// a wrapper that copies the rows.
-type futureRows struct{ done bool }
+// scanningRows is a result of three rows, which scans its own columns: the number, and one that
+// needs a destination of the type amount.
+type scanningRows struct{ row int64 }
 
-func (*futureRows) Columns() []string { return []string{"n", "unwrapped"} }
-func (*futureRows) Close() error      { return nil }
-func (*futureRows) FutureMethod()     {}
+func (*scanningRows) Columns() []string         { return []string{"n", "amount"} }
+func (*scanningRows) Close() error              { return nil }
+func (*scanningRows) Next([]driver.Value) error { return errors.ErrUnsupported }
 
-func (r *futureRows) Next(dest []driver.Value) error {
-	if r.done {
+func (r *scanningRows) NextRow() error {
+	if r.row++; r.row > 3 {
 		return io.EOF
 	}
-	r.done = true
-	dest[0] = oldNumber.Load()
-	dest[1] = bytes.Contains(debug.Stack(), []byte("database/sql.(*Rows).Next"))
+	return nil
+}
+
+func (r *scanningRows) ScanColumn(ctx driver.ScanContext, i int, dest any) error {
+	if i == 0 {
+		return sql.ConvertAssign(ctx, dest, oldNumber.Load()*r.row)
+	}
+	a, ok := dest.(*amount)
+	if !ok {
+		return errors.ErrUnsupported
+	}
+	a.n = 1
 	return nil
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"reflect"
-	"slices"
 	"strings"
 )
 
@@ -33,30 +32,11 @@ type column struct {
 	hasLength, hasNullable, hasDecimal bool
 }
 
-// ignoredMethods lists methods on lib/pq and go-sqlite3 rows that database/sql never calls.
-var ignoredMethods = []string{"Result", "Tag", "DeclTypes"}
-
-// canCopy reports whether a copy would implement every method of the driver's rows. An unknown
-// method may belong to an interface from a later Go release, such as driver.RowsColumnScanner. In
-// that case the caller gets the driver's own rows, and the trace omits their values.
-func canCopy(from driver.Rows) bool {
-	for method := range reflect.TypeOf(from).Methods() {
-		_, ok := reflect.TypeFor[*rows]().MethodByName(method.Name)
-		if !ok && !slices.Contains(ignoredMethods, method.Name) {
-			return false
-		}
-	}
-	return true
-}
-
 // readRows copies the driver's rows and closes them.
 func readRows(from driver.Rows) *rows {
 	r := new(rows)
 	for r.err == nil {
-		set := &resultSet{names: from.Columns()}
-		for i := range set.names {
-			set.columns = append(set.columns, readColumn(from, i))
-		}
+		set := newResultSet(from)
 		r.sets = append(r.sets, set)
 		r.err = set.read(from)
 		if more, ok := from.(driver.RowsNextResultSet); ok && r.err == io.EOF && more.HasNextResultSet() {
@@ -67,6 +47,15 @@ func readRows(from driver.Rows) *rows {
 		r.err = err
 	}
 	return r
+}
+
+// newResultSet returns an empty result set with the columns of the driver's current one.
+func newResultSet(from driver.Rows) *resultSet {
+	set := &resultSet{names: from.Columns()}
+	for i := range set.names {
+		set.columns = append(set.columns, readColumn(from, i))
+	}
+	return set
 }
 
 // read copies rows until the driver returns an error, which is io.EOF after the last row.

@@ -21,9 +21,6 @@ import (
 // that calls [Process.Step] or [Process.BeforeStep]. For pgx, use stdlib.OpenDB with a tracer.
 //
 // A lib/pq COPY is a single step, regardless of the number of rows.
-//
-// With some drivers, such as pgx on Go 1.27 and later, the test output omits query results. These
-// drivers' rows have methods unknown to Explore, which prevents it from copying them.
 func (p *Process) OpenDB(driverName, dataSourceName string) *sql.DB {
 	c := &connector{process: p, name: strings.Clone(dataSourceName)}
 	plain, err := sql.Open(driverName, dataSourceName)

@@ -88,14 +88,22 @@ func (s *statement) QueryContext(ctx context.Context, args []driver.NamedValue) 
 		if err != nil {
 			return "", err
 		}
-		if callerReads := !s.conn.lent.Load(); callerReads && !canCopy(open) {
-			s.conn.process.update(func() { st.openEnded = true })
-			result = open
-			return "", nil
+		scanner, ok := open.(driver.RowsColumnScanner)
+		if !ok {
+			copied := readRows(open)
+			result = copied
+			return copied.String(), nil
 		}
-		copied := readRows(open)
-		result = copied
-		return copied.String(), nil
+		live := newLiveRows(scanner)
+		if s.conn.lent.Load() { // the caller has timed out, and reads no row
+			live.Close()
+			return live.String(), nil
+		}
+		p := s.conn.process
+		p.update(func() { st.openEnded = true })
+		live.show = func(text string) { p.run.note(st, text, nil) }
+		result = live
+		return "", nil
 	})
 	if err != nil {
 		return nil, err

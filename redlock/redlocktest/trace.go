@@ -65,7 +65,9 @@ func (r *run) note(s *step, result string, err error) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	s.line.result = maskHolders(result)
+	if s.line != nil { // a request inside another step has no line
+		s.line.result = maskHolders(result)
+	}
 }
 
 // formatTrace returns the trace as text. B's lines are indented, and tokens are numbered in

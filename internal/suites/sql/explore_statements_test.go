@@ -37,6 +37,28 @@ func lineScenario(t *testing.T, dsn string) redlocktest.Scenario {
 	}
 }
 
+// pgx scans an array into a slice itself, which database/sql cannot do. The increment has no guard,
+// so Explore prints its steps.
+func TestExploreShowsTheRowsThatPgxScans(t *testing.T) {
+	dsn := postgresDSN(t)
+	s := stockScenario(t, "pgx", dsn)
+	s.A = func(ctx context.Context, p *redlocktest.Process) error {
+		db := p.OpenDB("pgx", dsn)
+		return p.Client.Do(ctx, "stock", func(ctx context.Context, _ *redlock.Lock) error {
+			var n int
+			var steps []int
+			err := db.QueryRowContext(ctx, `SELECT n, ARRAY[0, 1], NULL FROM stock ORDER BY id`).Scan(&n, &steps, new(any))
+			if err != nil {
+				return err
+			}
+			_, err = db.ExecContext(ctx, `UPDATE stock SET n = $1 WHERE id = 1`, n+steps[1])
+			return err
+		})
+	}
+
+	assertVerdict(t, s, fmt.Sprintf(`ORDER BY id -> \(%d, \{0,1\}, NULL\) \(%[1]d, \{0,1\}, NULL\)`, initialStock))
+}
+
 // With lib/pq, a COPY takes one Exec for each row, but the report must show it as a single step.
 func TestExploreWorksWithLibPqCopy(t *testing.T) {
 	dsn := postgresDSN(t)
