@@ -28,13 +28,16 @@ func migrationSteps(t *testing.T) testenv.Page {
 	return testenv.ReadPage(t, "../../../CHANGELOG.md").Section("Migrate the database")
 }
 
-// A program of the last release increments a total throughout the changelog's upgrade and its
+// withoutHolders is the last release whose guards had no holder column.
+const withoutHolders = "d6d566e3"
+
+// A program of that release increments a total throughout the changelog's upgrade and its
 // rollback. No lock keeps it and the test apart, so only the guard prevents a lost update.
-func TestMigrationAddsTheHolderBesideTheLastRelease(t *testing.T) {
+func TestMigrationAddsTheHolderBesideAReleaseWithoutIt(t *testing.T) {
 	t.Parallel()
 	source, err := filepath.Abs("testdata/counter/main.go")
 	require.NoError(t, err)
-	program := filepath.Join(stored.BuildLastRelease(t, "internal/suites/sql", source), "main")
+	program := filepath.Join(stored.BuildRelease(t, withoutHolders, "internal/suites/sql", source), "main")
 
 	databases := []struct {
 		driver string

@@ -51,7 +51,7 @@ func testOpensStoredMarkColumn(d database) {
 }
 
 func testOpensStoredHolderColumn(d database) {
-	d.restore("invoice", fixtures+"unreleased-holder-column.sql")
+	d.restore("invoice", fixtures+"699314f5-holder-column.sql")
 	stored := d
 	stored.ctx = lockctx.WithHolder(d.ctx, storedToken, "8000000000000000-3f786850e387550f")
 	other := d.asHolder("other", storedToken)
@@ -140,7 +140,7 @@ func (d database) restore(table, dump string) {
 const storedHolder = "8000000000000000-0123456789abcdef"
 
 func testOpensStoredHolders(d tokenTable) {
-	d.restore("lock_tokens", fixtures+"unreleased-token-table-holder/"+strings.Replace(d.driver, "pgx", "postgres", 1)+".sql")
+	d.restore("lock_tokens", fixtures+"b5dffbc9-token-table-holder/"+strings.Replace(d.driver, "pgx", "postgres", 1)+".sql")
 	as := func(holder string) context.Context {
 		return withLocks(lockctx.WithHolder(d.ctx, storedToken, holder), storedToken, "item:mug")
 	}

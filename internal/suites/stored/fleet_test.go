@@ -38,7 +38,7 @@ func TestMixedFleetHasNoOverlapAndRisingTokens(t *testing.T) {
 	roles := []string{"writer", "writer", "reader"}
 	all := takeMasters(t)
 	commands := []string{
-		BuildLastRelease(t, ".", "./cmd/redlock") + "/redlock",
+		BuildRelease(t, LastRelease, ".", "./cmd/redlock") + "/redlock",
 		buildCheckout(t, "./cmd/redlock") + "/redlock",
 	}
 	t.Setenv("REDLOCK_MASTERS", strings.Join(masterstest.URLs(all, ""), ","))
@@ -78,12 +78,12 @@ func TestMixedFleetHasNoOverlapAndRisingTokens(t *testing.T) {
 		return links
 	}
 	assert.Len(t, write(commands[1]), 1, "the checkout stores its holder")
-	assert.Empty(t, write(commands[0]), "the last release deletes the stale holder")
+	assert.Len(t, write(commands[0]), 1, "the last release replaces it with its own")
 	assert.Equal(t, fmt.Sprintln(grants["writer"]+2), readFile(t, filepath.Join(dir, "count")))
 }
 
 func TestMixedFleetRespectsTheHoldOfAFailedJob(t *testing.T) {
-	last := BuildLastRelease(t, ".", "./cmd/redlock") + "/redlock"
+	last := BuildRelease(t, LastRelease, ".", "./cmd/redlock") + "/redlock"
 	current := buildCheckout(t, "./cmd/redlock") + "/redlock"
 	t.Setenv("REDLOCK_MASTERS", strings.Join(masterstest.URLs(takeMasters(t), ""), ","))
 	run := func(command, job string) (status int, output string) {
@@ -95,11 +95,10 @@ func TestMixedFleetRespectsTheHoldOfAFailedJob(t *testing.T) {
 	status, output := run(current, "exit 3")
 	require.Equal(t, 3, status, output)
 
-	status, output = run(current, "echo ran")
-	assert.Equal(t, 75, status, output)
-	status, output = run(last, "echo ran")
-	assert.Zero(t, status)
-	assert.Empty(t, output)
+	for _, command := range []string{current, last} {
+		status, output = run(command, "echo ran")
+		assert.Equal(t, 75, status, output)
+	}
 	assert.Contains(t, mustRun(t, ".", last, "status", "job", "--json"), `"finished": true`)
 
 	mustRun(t, ".", last, "revoke", "job", "--finished")
@@ -113,7 +112,7 @@ func TestMixedFleetSharesARedisGuard(t *testing.T) {
 	urls := masterstest.URLs(all, "")
 	source, err := filepath.Abs("testdata/redisguard/main.go")
 	require.NoError(t, err)
-	last, current := BuildLastRelease(t, ".", source)+"/main", buildCheckout(t, source)+"/main"
+	last, current := BuildRelease(t, LastRelease, ".", source)+"/main", buildCheckout(t, source)+"/main"
 	ctx := testenv.Bounded(t)
 
 	var machines sync.WaitGroup
@@ -134,9 +133,7 @@ func TestMixedFleetSharesARedisGuard(t *testing.T) {
 		assert.Equal(t, fmt.Sprint(sum), mustRun(t, ".", append([]string{program}, urls...)...))
 		hash, err := all[0].Client().HGetAll(ctx, "count").Result()
 		require.NoError(t, err)
-		require.NotEmpty(t, hash["holder"])
-		assert.Equal(t, program == current, strings.HasPrefix(hash["holder"], hash["mark"]+"-"),
-			"only the checkout stores the holder of its token: %v", hash)
+		assert.Regexp(t, "^"+hash["mark"]+"-", hash["holder"], "each release stores the holder of its token")
 	}
 }
 

@@ -59,7 +59,7 @@ var resultChecks = map[string]func(r results){
 		r.assertPrints("report search.json", "| lost-memory-and-clock | breaks |")
 		r.assertPrints("replay --from search.json --fault lost-memory-and-clock"+replayFenced, "LOST UPDATE")
 	},
-	"unreleased-holders": func(r results) {
+	"42a67647-holders": func(r results) {
 		r.assertPageShows("results.json", "refused: another holder has used token")
 		r.assertPrints("replay --from search.json --fault bare-token"+replayFenced, "LOST UPDATE")
 	},
@@ -81,8 +81,8 @@ var planChecks = map[string][]string{
 	},
 	// The masters show no sign of these losses, so the delay after a loss must not hide the breaks.
 	"d6d566e3-data-loss.txt":       {"LOST UPDATE", "LOST UPDATE"},
-	"unreleased-reported-loss.txt": {"restarts empty, without an append-only file", "evicts every key"},
-	"unreleased-bare.txt":          {"lock redlock-one, fault bare-token, guard reads+writes, workload counter"},
+	"7710b45c-reported-loss.txt": {"restarts empty, without an append-only file", "evicts every key"},
+	"42a67647-bare.txt":          {"lock redlock-one, fault bare-token, guard reads+writes, workload counter"},
 }
 
 func TestHarnessOpensStoredResultsAndPlans(t *testing.T) {

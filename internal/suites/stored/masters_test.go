@@ -54,7 +54,7 @@ var keyChecks = map[string]func(k keys){
 		require.NoError(k, k.locks.Revoke(k.ctx, k.status("job").Holders))
 		k.assertNextToken("job", storedToken+1)
 	},
-	"unreleased-failed-job.txt": func(k keys) {
+	"e87c9f50-failed-job.txt": func(k keys) {
 		k.assertHeld("job", holder{owner: "billing", token: storedToken, finished: true, failed: true})
 		require.NoError(k, k.locks.Revoke(k.ctx, k.status("job").Holders))
 		k.assertNextToken("job", storedToken+1)
@@ -96,9 +96,9 @@ var keyChecks = map[string]func(k keys){
 	"5748f164-turn.txt": func(k keys) {
 		k.assertHeld("report:turn", holder{owner: "billing", token: storedToken})
 	},
-	"unreleased-period-mark.txt": checkPeriodMark,
+	"87d74040-period-mark.txt": checkPeriodMark,
 	"e4aef7ed-guarded-hash.txt":  checkGuardedHash,
-	"unreleased-guarded-hash-with-holder.txt": func(k keys) {
+	"03cc5b51-guarded-hash-with-holder.txt": func(k keys) {
 		resource := fence.NewRedis(k.all[0].Client(), "resource")
 		require.ErrorIs(k, resource.Set(as(k.ctx, otherHolder), storedToken, "stale"), fence.ErrStale)
 		checkGuardedHash(k)

@@ -10,20 +10,20 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
-// lastRelease is the commit of the last release. Each release updates it.
-const lastRelease = "d6d566e3"
+// LastRelease is the commit of the last release. Each release updates it.
+const LastRelease = "6056b9a4"
 
-// BuildLastRelease builds programs of the last release, and returns their folder. module is the
-// folder of a module in that release, such as "." or "internal/suites/sql". args are the flags and
-// packages for go build, or the absolute path of a program's source. It skips the test if the
-// history lacks the release.
-func BuildLastRelease(t testing.TB, module string, args ...string) (bin string) {
+// BuildRelease builds programs of the release with the given commit, and returns their folder.
+// module is the folder of a module in that release, such as "." or "internal/suites/sql". args are
+// the flags and packages for go build, or the absolute path of a program's source. It skips the
+// test if the history lacks the release.
+func BuildRelease(t testing.TB, commit, module string, args ...string) (bin string) {
 	t.Helper()
-	if err := exec.Command("git", "cat-file", "-e", lastRelease).Run(); err != nil {
-		testenv.Missing(t, fmt.Sprintf("the test needs git and a history with commit %s: %v", lastRelease, err))
+	if err := exec.Command("git", "cat-file", "-e", commit).Run(); err != nil {
+		testenv.Missing(t, fmt.Sprintf("the test needs git and a history with commit %s: %v", commit, err))
 	}
 	root, release := checkout(t), t.TempDir()
-	mustRun(t, root, "git", "archive", "-o", filepath.Join(release, "source.tar"), lastRelease)
+	mustRun(t, root, "git", "archive", "-o", filepath.Join(release, "source.tar"), commit)
 	mustRun(t, release, "tar", "-xf", "source.tar")
 
 	// The release gets the checkout's dependencies, so that the test needs no network.

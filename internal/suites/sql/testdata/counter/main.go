@@ -1,6 +1,6 @@
 // This program increments the first invoice's total through a guard until its standard input ends,
-// and prints a line after each increment. TestMigrationAddsTheHolderBesideTheLastRelease builds it
-// from the last release, and passes the driver, the DSN and the kind of guard.
+// and prints a line after each increment. TestMigrationAddsTheHolderBesideAReleaseWithoutIt builds
+// it from that release, and passes the driver, the DSN and the kind of guard.
 //
 // It takes no lock, so only the guard protects the total. Its tokens are even.
 package main
