@@ -95,7 +95,7 @@ func TestExtendBlamesOnlyAFailureThatNoTimeoutExplains(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			backend := &refusingBackend{checkBackend: checkBackend{until: time.Minute}, perExtension: tt.perExtension}
+			backend := &refusingBackend{until: time.Minute, perExtension: tt.perExtension}
 			script := NewScript(backend, NewRecorder(backend.Now, nil), Scenario{TTL: tt.ttl}, Scheme{}, NoGuard)
 			script.extends = true // the lock is known to support extensions
 			client := script.Client(1)
@@ -211,7 +211,7 @@ func TestTryAcquireOnAnotherSystemAsksUntilALeaderAnswers(t *testing.T) {
 
 // A client whose faults explain an error would never get an answer, so its retries would only use up the holder's lease.
 func TestTryAcquireOnAnotherSystemAsksOnceIfFaultsExplainTheError(t *testing.T) {
-	cluster := &electingCluster{checkBackend: checkBackend{remaining: time.Second}, timeouts: 100}
+	cluster := &electingCluster{remaining: time.Second, timeouts: 100}
 	lock := Scheme{Program: "lock", Masters: 3}
 	script := NewScript(cluster, NewRecorder(cluster.Now, nil), Scenario{TTL: time.Second}, lock, NoGuard)
 	script.Client(1).Acquire()

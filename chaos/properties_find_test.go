@@ -108,7 +108,7 @@ func TestFindViolationReturnsARunThatFailedOnlyOnce(t *testing.T) {
 			failOnlyOnce := func(s gen.Script) execute.Run {
 				calls++
 				if calls == 1 {
-					return execute.Run{Script: s, Result: rule.Result{Err: errors.New("a bug that appears only once")}}
+					return execute.Run{Script: s, Err: errors.New("a bug that appears only once")}
 				}
 				return execute.Run{Script: s}
 			}

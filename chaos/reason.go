@@ -16,8 +16,7 @@ func Reason(err error) string {
 	short := *quorum
 	short.Errors = nil
 	text := short.Error()
-	var rejoin *redlock.RejoinError
-	if errors.As(err, &rejoin) {
+	if rejoin, ok := errors.AsType[*redlock.RejoinError](err); ok {
 		text += ": a master " + rejoin.Error()
 	}
 	return text

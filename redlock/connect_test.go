@@ -188,7 +188,7 @@ func documentedACL(t *testing.T) string {
 // documentedCommands returns the command permissions among those rules, each preceded by a space.
 func documentedCommands(t *testing.T) (rules string) {
 	t.Helper()
-	for _, word := range strings.Fields(documentedACL(t)) {
+	for word := range strings.FieldsSeq(documentedACL(t)) {
 		if strings.HasPrefix(word, "+") {
 			rules += " " + word
 		}

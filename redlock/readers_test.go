@@ -31,10 +31,9 @@ func TestReaderProposesTheCurrentSecondAsItsToken(t *testing.T) {
 func mastersWithSplitReaders() *memoryMasters {
 	m := newMemoryMasters(5)
 	for master := range m.masters {
-		m.deliver(request{Request: transport.Request{
-			Op: transport.OpAcquire, Kind: transport.Kind{Shared: true}, Name: "lock",
-			Value: goneHolder, Token: epoch.UnixMicro() + int64(master), TTL: time.Hour,
-		}}, master)
+		m.deliver(request{
+			Op: transport.OpAcquire, Shared: true, Name: "lock",
+			Value: goneHolder, Token: epoch.UnixMicro() + int64(master), TTL: time.Hour}, master)
 	}
 	return m
 }

@@ -31,7 +31,7 @@ const onePlannedRun = 1
 // recordOf returns the record of a partial run with these cells.
 func recordOf(cells ...report.Cell) suite.Record {
 	meta := report.Meta{Started: time.Now(), Partial: "it is a test"}
-	return suite.Record{Results: report.Results{Meta: meta, Cells: cells}}
+	return suite.Record{Meta: meta, Cells: cells}
 }
 
 // readFile returns the contents of a file that must exist.

@@ -13,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/internal/report"
-	"github.com/quorumlock/quorumlock/chaos/internal/suite"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
@@ -49,7 +48,7 @@ func TestRunShowsTheTableFirstAndKeepsItAfterAnInterrupt(t *testing.T) {
 		return printed.Write(p)
 	})
 
-	flags := runFlags{nodes: "embedded", out: out, Options: suite.Options{All: true, Schedules: 1, Jobs: 5}}
+	flags := runFlags{nodes: "embedded", out: out, All: true, Schedules: 1, Jobs: 5}
 	err := runSuite(ctx, snapshotAndInterrupt, flags)
 	require.ErrorIs(t, err, context.Canceled)
 

@@ -80,7 +80,7 @@ func runSearch(ctx context.Context, w io.Writer, search suite.Search, cells []si
 	if err != nil {
 		return err // fail before writing anything
 	}
-	record := suite.Record{Results: report.Results{Meta: meta()}}
+	record := suite.Record{Meta: meta()}
 	searchErr := search.Run(ctx, w, cells, &record)
 	reachedTimeLimit := errors.Is(searchErr, context.DeadlineExceeded) && ctx.Err() == nil
 	record.Meta.DurationS = time.Since(record.Meta.Started).Seconds()

@@ -16,7 +16,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/chaos/internal/check"
 	"github.com/quorumlock/quorumlock/chaos/internal/soak"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
@@ -25,7 +24,7 @@ import (
 // a soak that holds without a guard is unexpected too.
 func TestConcludeSoakMapsEachVerdictToAnExitStatus(t *testing.T) {
 	corrupted := soak.Counts{
-		StreamingVerdict: check.StreamingVerdict{Verdict: check.Verdict{Corruptions: 1, LostUpdates: 1}},
+		Corruptions: 1, LostUpdates: 1,
 	}
 
 	tests := []struct {

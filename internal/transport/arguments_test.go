@@ -208,7 +208,7 @@ func TestScriptCommandGivesEachRequestItsOwnLifetimes(t *testing.T) {
 }
 
 func TestScriptCommandGivesTheIndexOfEachRequestsExtraKeys(t *testing.T) {
-	reader := func(name string) Request { return Request{Op: OpRelease, Name: name, Kind: Kind{Shared: true}} }
+	reader := func(name string) Request { return Request{Op: OpRelease, Name: name, Shared: true} }
 
 	got := inputFor(reader("a"), Request{Op: OpRelease, Name: "b"}, reader("c"))
 

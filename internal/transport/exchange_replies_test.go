@@ -162,7 +162,7 @@ func TestBatchWithExtraKeysGivesEachCallItsOwnSlots(t *testing.T) {
 		for _, name := range []string{"a", "b"} {
 			f.addMixedCalls()
 			f.server.Do("SET", SlotKey(name, 1), "second of "+name, "PX", "60000")
-			secondSlot := Request{Op: OpAcquire, Name: name, Kind: Kind{Slots: 2, Slot: 1}}
+			secondSlot := Request{Op: OpAcquire, Name: name, Slots: 2, Slot: 1}
 			f.add(testCall{request: secondSlot, holder: "first of " + name, want: "held by second of " + name})
 		}
 

@@ -506,7 +506,7 @@ func (path *simulatedPath) sendRandomTraffic(random *rand.Rand) {
 		r := Request{
 			Name:    fmt.Sprint(random.IntN(locks)),
 			Timeout: upTo(30 * distance),
-			Kind:    Kind{Shared: random.IntN(2) == 0},
+			Shared:  random.IntN(2) == 0,
 		}
 		path.send(r, func() {
 			if random.IntN(4) == 0 {

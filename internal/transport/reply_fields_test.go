@@ -19,7 +19,7 @@ import (
 // The footer, such as "5 6 7", has the server's time in seconds and microseconds, and its uptime.
 // A reply takes from the footer only what its request needs.
 func TestParseReadsEachFieldOfAReply(t *testing.T) {
-	anySlot := Request{Kind: Kind{Slots: 2}, AnySlot: true}
+	anySlot := Request{Slots: 2, AnySlot: true}
 	malformed := Reply{Err: errMalformed}
 
 	tests := []struct {

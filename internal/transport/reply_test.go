@@ -38,8 +38,8 @@ func FuzzScriptAnswersEachRequestWhateverTheTexts(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		mustWrite := unsentBatch(
 			Request{Name: "free", Op: OpAcquire},
-			Request{Name: "free", Op: OpAcquire, Kind: Kind{Shared: true}},
-			Request{Name: "taken", Op: OpAcquire, Kind: Kind{Slots: 2}, AnySlot: true},
+			Request{Name: "free", Op: OpAcquire, Shared: true},
+			Request{Name: "taken", Op: OpAcquire, Slots: 2, AnySlot: true},
 			Request{Name: "own", Op: OpExtend},
 			Request{Name: "own", Op: OpRelease},
 			Request{Name: "own", Op: OpRelease, Keep: time.Second},
@@ -70,7 +70,7 @@ func mixedBatch() []Call {
 	return unsentBatch(
 		Request{Op: OpAcquire},
 		Request{Op: OpConfirm},
-		Request{Op: OpAcquire, Kind: Kind{Slots: 2}, AnySlot: true},
+		Request{Op: OpAcquire, Slots: 2, AnySlot: true},
 		Request{Op: OpRelease},
 	)
 }

@@ -486,7 +486,7 @@ func TestScriptTreatsEachSlotAsALock(t *testing.T) {
 		{
 			name:    "any slot",
 			given:   keys{held("yours", lease/2)},
-			batch:   requests{{Op: acquire, Kind: transport.Kind{Slots: 3}, AnySlot: true}},
+			batch:   requests{{Op: acquire, Slots: 3, AnySlot: true}},
 			want:    "done token in slot 1",
 			changes: keys{slot("mine", lease), slotCounter},
 		},

@@ -90,7 +90,7 @@ func TestLateRepairGivesNoReaderAStaleToken(t *testing.T) {
 	m := newLuaMaster(&history{interpreter: newInterpreter(t, transport.Script)})
 	run := func(op transport.Op, value string, token transport.Token) transport.Reply {
 		return m.run(&transport.Request{
-			Op: op, Kind: transport.Kind{Shared: true}, Name: "lock", Value: value, Token: token,
+			Op: op, Shared: true, Name: "lock", Value: value, Token: token,
 			TTL: time.Second, Retention: time.Minute,
 		})
 	}

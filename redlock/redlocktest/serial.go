@@ -49,13 +49,14 @@ func (o outcome) fitsResults(other outcome) bool {
 }
 
 func (o outcome) String() string {
-	text := fmt.Sprintf("%+v", o.state)
+	var text strings.Builder
+	text.WriteString(fmt.Sprintf("%+v", o.state))
 	for role, call := range o.calls {
 		if call.succeeded() && call.observed != nil {
-			text += fmt.Sprintf(", %s observes %+v", roleNames[role], call.observed)
+			text.WriteString(fmt.Sprintf(", %s observes %+v", roleNames[role], call.observed))
 		}
 	}
-	return text
+	return text.String()
 }
 
 // serialOrders lists the ways to run the calls without overlap. Other code depends on the positions
@@ -226,7 +227,7 @@ func (e *explorer) learnSerialOrders() error {
 // and e.maxSteps.
 func (e *explorer) runSerialOrders(mode serialMode) (runs []*run, err error) {
 	for _, order := range serialOrders {
-		r := &run{explorer: e, serialMode: mode, outcome: outcome{order: order.name}}
+		r := &run{explorer: e, serialMode: mode, order: order.name}
 		if err := r.execute(func() { r.runSerial(order.roles...) }); err != nil {
 			return nil, err
 		}

@@ -212,7 +212,7 @@ func (r *run) hasLivePeer(p *Process) bool {
 // waitOf describes p's current wait. The wait is explained if p may be blocked by an open
 // transaction, or by a process whose transactions Explore cannot see.
 func (r *run) waitOf(p *Process) wait {
-	w := wait{place: place{role: p.role}, running: p.running > 0}
+	w := wait{role: p.role, running: p.running > 0}
 	if len(p.taken) > 0 {
 		last := p.taken[len(p.taken)-1]
 		w.source = last.source

@@ -16,8 +16,8 @@ func (e *explorer) findUnwrapped() error {
 		if role == 1 && e.B == nil {
 			break
 		}
-		w := &stateWatch{stateReader: stateReader{read: e.State}, concurrent: e.concurrent, idleSteps: true}
-		r := &run{explorer: e, serialMode: serialMode{watch: w}}
+		w := &stateWatch{read: e.State, concurrent: e.concurrent, idleSteps: true}
+		r := &run{explorer: e, watch: w}
 		err := r.execute(func() {
 			r.unlocked(func() { w.last, w.known = w.state() })
 			r.runSerial(role)

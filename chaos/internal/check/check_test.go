@@ -108,7 +108,7 @@ func TestJudgeCountsFindingsAndDecidesTheOutcome(t *testing.T) {
 		{
 			// Each slot of a semaphore protects its own value.
 			name:    "one value in two slots",
-			history: chaos.History{wrote, {Kind: chaos.Wrote, Value: 1, Share: chaos.Share{Slot: 1}}},
+			history: chaos.History{wrote, {Kind: chaos.Wrote, Value: 1, Slot: 1}},
 			guard:   chaos.NoGuard,
 			want:    Verdict{Outcome: chaos.Holds},
 		},

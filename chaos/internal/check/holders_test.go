@@ -12,11 +12,11 @@ import (
 
 func TestJudgeKnowsWhichGrantsMayShareALock(t *testing.T) {
 	writer := func(token int64) chaos.Event { return chaos.Event{Token: token} }
-	reader := func(token int64) chaos.Event { return chaos.Event{Token: token, Share: chaos.Share{Reader: true}} }
+	reader := func(token int64) chaos.Event { return chaos.Event{Token: token, Reader: true} }
 	// These are grants of a semaphore for two holders.
-	inSlot0 := func(token int64) chaos.Event { return chaos.Event{Token: token, Share: chaos.Share{Limit: 2, Slot: 0}} }
-	inSlot1 := func(token int64) chaos.Event { return chaos.Event{Token: token, Share: chaos.Share{Limit: 2, Slot: 1}} }
-	withoutSlot := chaos.Event{Share: chaos.Share{Limit: 2, Slot: chaos.NoSlot}}
+	inSlot0 := func(token int64) chaos.Event { return chaos.Event{Token: token, Limit: 2, Slot: 0} }
+	inSlot1 := func(token int64) chaos.Event { return chaos.Event{Token: token, Limit: 2, Slot: 1} }
+	withoutSlot := chaos.Event{Limit: 2, Slot: chaos.NoSlot}
 
 	tests := []struct {
 		name            string

@@ -103,9 +103,9 @@ func (m *LeaseMonitor) Replied(r *transport.Request, reply transport.Reply) {
 // round returns the round that r belongs to, or nil if r is not part of the latest attempt.
 func (m *LeaseMonitor) round(r *transport.Request) *sentRound {
 	// Search backward, because a lock that is extended for hours accumulates many rounds.
-	for i := len(m.rounds) - 1; i >= 0; i-- {
-		if m.rounds[i].request == r {
-			return m.rounds[i].sentRound
+	for _, v := range slices.Backward(m.rounds) {
+		if v.request == r {
+			return v.sentRound
 		}
 	}
 	return nil

@@ -48,7 +48,7 @@ func (r Risk) twoHolders() Chance {
 		return Chance{Basis: Guarantee}
 	}
 	high := min(1, max(Tolerance*r.Chance, negligible))
-	return Chance{Estimate: Estimate{Value: r.Chance, High: high}, Basis: r.Basis}
+	return Chance{Value: r.Chance, High: high, Basis: r.Basis}
 }
 
 // Risk returns the risk that the formulas predict for fault f in setup r.

@@ -97,16 +97,17 @@ func (r Results) comparisonConclusion() string {
 	if len(broken) == 0 {
 		return ""
 	}
-	text := fmt.Sprintf("A holder that paused past its lease broke %d of the %d locks, on %s",
-		len(broken), len(g.schemes), english.List(systems))
+	var text strings.Builder
+	text.WriteString(fmt.Sprintf("A holder that paused past its lease broke %d of the %d locks, on %s",
+		len(broken), len(g.schemes), english.List(systems)))
 	for _, group := range others {
-		text += "; " + english.List(group.Names) + " " + group.Text
+		text.WriteString("; " + english.List(group.Names) + " " + group.Text)
 	}
 	guardHelped := every(broken, func(scheme string) bool {
 		check := chaos.Guard(weakestCheck(g.at(pause, scheme)))
 		return check == chaos.GuardWrites || check == chaos.GuardReadsWrites || check == chaos.GuardCAS
 	})
-	return sentences(text+".", textIf(guardHelped, guardConclusion))
+	return sentences(text.String()+".", textIf(guardHelped, guardConclusion))
 }
 
 const guardConclusion = "In that pause, fencing or optimistic locking kept the data correct with every lock that broke, " +

@@ -88,11 +88,12 @@ func TerminalGrid(w io.Writer, g odds.Grid) error {
 	if len(g.Lines) == 0 {
 		return nil
 	}
-	text := "\n" + g.String() + textIf(len(g.Notes) > 0, "\n")
+	var text strings.Builder
+	text.WriteString("\n" + g.String() + textIf(len(g.Notes) > 0, "\n"))
 	for _, note := range g.Notes {
-		text += strings.Join(wrap(note, screenWidth), "\n") + "\n"
+		text.WriteString(strings.Join(wrap(note, screenWidth), "\n") + "\n")
 	}
-	_, err := io.WriteString(w, text)
+	_, err := io.WriteString(w, text.String())
 	return err
 }
 

@@ -87,21 +87,19 @@ type tokenNote struct {
 var (
 	sameTokenRefused = tokenNote{
 		Result: "Fencing also holds if two holders get the same token.",
-		footnote: footnote{
-			Text: "Data loss after a wrong clock can cause that. The database then accepts only the first to use the token, " +
-				"which may refuse the rightful holder. A bare token, sent without its holder, lacks this protection (SCENARIO=bare-token).",
-			markdown: "After data loss, as in a restart or a failover, tokens rely on the server's clock, so a wrong clock can repeat one. " +
-				"The guard therefore also records which holder used a token first, and refuses any other, even the rightful one. " +
-				"It finds the holder in the lock's context. With any other context, the token is *bare*, and " +
-				"[the guard accepts both holders](docs/design/proofs/tokens.md#what-remains).",
-		},
+		Text: "Data loss after a wrong clock can cause that. The database then accepts only the first to use the token, " +
+			"which may refuse the rightful holder. A bare token, sent without its holder, lacks this protection (SCENARIO=bare-token).",
+		markdown: "After data loss, as in a restart or a failover, tokens rely on the server's clock, so a wrong clock can repeat one. " +
+			"The guard therefore also records which holder used a token first, and refuses any other, even the rightful one. " +
+			"It finds the holder in the lock's context. With any other context, the token is *bare*, and " +
+			"[the guard accepts both holders](docs/design/proofs/tokens.md#what-remains).",
 	}
 
 	// sameTokenAccepted describes stored results whose clients sent no holders.
 	sameTokenAccepted = tokenNote{
 		Result: "In this run, fencing failed when data loss followed a wrong clock.",
-		footnote: footnote{Text: "After data loss, tokens rely on the clock, so a wrong clock can repeat one. " +
-			"This run's clients sent bare tokens, without a holder, so the database accepted both."},
+		Text: "After data loss, tokens rely on the clock, so a wrong clock can repeat one. " +
+			"This run's clients sent bare tokens, without a holder, so the database accepted both.",
 	}
 )
 

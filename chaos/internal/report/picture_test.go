@@ -38,11 +38,11 @@ func TestPictureRefusesARunWithoutALostUpdate(t *testing.T) {
 // Each of the other runs differs from the pictured one in a single respect, and has no events.
 func TestPictureFindsItsRunAmongSimilarOnes(t *testing.T) {
 	stories := []Story{
-		{Key: Key{World: Sim, Scheme: fiveMasters, Fault: "gc-pause", Guard: chaos.NoGuard}},
-		{Key: Key{World: Live, Scheme: oneMaster, Fault: "gc-pause", Guard: chaos.NoGuard}},
-		{Key: Key{World: Live, Scheme: "redlock/3", Fault: "gc-pause", Guard: chaos.NoGuard}},
-		{Key: Key{World: Live, Scheme: fiveMasters, Fault: "gc-pause/file", Guard: chaos.NoGuard}},
-		{Key: Key{World: Live, Scheme: fiveMasters, Fault: "gc-pause", Guard: chaos.GuardWrites}},
+		{World: Sim, Scheme: fiveMasters, Fault: "gc-pause", Guard: chaos.NoGuard},
+		{World: Live, Scheme: oneMaster, Fault: "gc-pause", Guard: chaos.NoGuard},
+		{World: Live, Scheme: "redlock/3", Fault: "gc-pause", Guard: chaos.NoGuard},
+		{World: Live, Scheme: fiveMasters, Fault: "gc-pause/file", Guard: chaos.NoGuard},
+		{World: Live, Scheme: fiveMasters, Fault: "gc-pause", Guard: chaos.GuardWrites},
 		{Key: pictured, Events: histories.UnfencedPause()},
 	}
 

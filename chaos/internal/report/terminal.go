@@ -248,11 +248,12 @@ func (g grid) grouped(schemes []string) []string {
 	column := func(scheme, text string) string {
 		return fmt.Sprintf("%-*s", max(14, len(scheme)+1), text)
 	}
-	head := "  "
+	var head strings.Builder
+	head.WriteString("  ")
 	for _, scheme := range schemes {
-		head += column(scheme, scheme)
+		head.WriteString(column(scheme, scheme))
 	}
-	lines := []string{strings.TrimRight(head, " ")}
+	lines := []string{strings.TrimRight(head.String(), " ")}
 	var rows groups
 	for _, fault := range g.mainFaults() {
 		outcomes, tried := "", false

@@ -65,7 +65,7 @@ func TestTimelineExplainsARefusalWithTheTokenThatTheGuardCompared(t *testing.T) 
 	history := chaos.History{
 		{Actor: "2", Kind: chaos.Wrote, Token: 2},
 		{Actor: "3", Kind: chaos.Read, Token: 3},
-		{Actor: "4", Kind: chaos.Wrote, Token: 4, Share: chaos.Share{Slot: 1}},
+		{Actor: "4", Kind: chaos.Wrote, Token: 4, Slot: 1},
 		{Actor: "1", Kind: chaos.Refused, Op: chaos.Wrote, Token: 1},
 	}
 

@@ -30,7 +30,7 @@ func (c keyClient) Acquire(ctx context.Context, name string) (chaos.Hold, error)
 	if err != nil {
 		return nil, fmt.Errorf("acquire %q: %w", name, err)
 	}
-	k := &key{lease: lease{clock: c.env.Clock}, env: c.env, steps: c.steps, name: name, value: value}
+	k := &key{clock: c.env.Clock, env: c.env, steps: c.steps, name: name, value: value}
 	if err := c.steps.acquire(k, ctx); err != nil {
 		return nil, fmt.Errorf("acquire %q: %w", name, err)
 	}

@@ -52,7 +52,7 @@ func (c singleClient) Acquire(ctx context.Context, name string) (chaos.Hold, err
 	}
 	h := &singleHold{
 		plainClient: c.plainClient,
-		lease:       lease{clock: c.env.Clock},
+		clock:       c.env.Clock,
 		request:     transport.Request{Name: name, Value: value, TTL: c.env.TTL, Timeout: replyTimeout},
 	}
 	if c.env.Wait > 0 {

@@ -73,7 +73,7 @@ func (r *Runner) shrinkService(scheme chaos.Scheme, plan Plan, failure chaos.Kin
 		for client := plan.Clients; client > 0 && plan.Clients > 1; client-- {
 			shrunk = adopt(plan.withoutClient(client)) || shrunk
 		}
-		for i := len(plan.Faults) - 1; i >= 0; i-- {
+		for i := range slices.Backward(plan.Faults) {
 			shrunk = adopt(plan.withoutFault(i)) || shrunk
 		}
 	}

@@ -31,7 +31,7 @@ func TestRunGuardsWhereNeededAddsGuardsOnlyWhereALockBroke(t *testing.T) {
 			runs = append(runs, live.Run{Scenario: scenario, Scheme: scheme, Guard: guard})
 		}
 	}
-	sel := selection{Options: Options{Jobs: 2}, completed: map[runKey]runResult{}}
+	sel := selection{Jobs: 2, completed: map[runKey]runResult{}}
 
 	cells, stories, err := sel.runGuardsWhereNeeded(testenv.Bounded(t), io.Discard, pool, runs)
 
@@ -75,7 +75,7 @@ func TestStartOrderMixesAllRunsUnlessTheirEventsArePrinted(t *testing.T) {
 	}
 
 	quiet := selection{}.startOrder(runs)
-	verbose := selection{Options: Options{Verbose: true}}.startOrder(runs)
+	verbose := selection{Verbose: true}.startOrder(runs)
 
 	assert.Equal(t, inOrder, verbose)
 	require.ElementsMatch(t, inOrder, quiet)
@@ -88,7 +88,7 @@ func TestSuspendIsNotPossibleForALockProgram(t *testing.T) {
 	require.NoError(t, err)
 	for _, like := range [][]string{onOneMaster, onFiveMasters} {
 		locks[0].like = like
-		sel := selection{Options: Options{Scenario: "suspend", Scheme: "mine"}, external: locks}
+		sel := selection{Scenario: "suspend", Scheme: "mine", external: locks}
 		runs, err := sel.cells()
 		require.NoError(t, err)
 

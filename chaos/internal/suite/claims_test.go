@@ -16,7 +16,7 @@ import (
 
 func TestMeasureClaimsMeasuresPausesButNotTheDiskOnMiniredis(t *testing.T) {
 	pool := newPool(t, embedded.Kind)
-	sel := selection{Options: Options{All: true, Schedules: 1, Pauses: time.Millisecond}}
+	sel := selection{All: true, Schedules: 1, Pauses: time.Millisecond}
 	var results report.Results
 
 	err := sel.measureClaims(t.Context(), io.Discard, pool, &results)

@@ -123,7 +123,7 @@ func TestJoinAddsOtherSystemsToTheScenarioThatDefeatsWriteOnlyFencing(t *testing
 	s, err := scenarios.ByName("gc-pause-before-write-of-2")
 	require.NoError(t, err)
 	etcd := externalLock{
-		Scheme:   chaos.Scheme{Name: "etcd"},
+		Name:     "etcd",
 		like:     onFiveMasters,
 		clusters: new(cluster.Pool),
 		tokens:   true,
@@ -143,7 +143,7 @@ func TestReplayCommandSelectsTheSameLock(t *testing.T) {
 		locks, err := parseLocks([]string{flag})
 		require.NoError(t, err)
 
-		selected, err := selection{Options: Options{Scheme: name}, external: locks}.selected()
+		selected, err := selection{Scheme: name, external: locks}.selected()
 
 		require.NoError(t, err)
 		assert.Equal(t, name, selected[0].Name)

@@ -84,12 +84,10 @@ func listPeers(ctx context.Context, w io.Writer, program, want string) (locks []
 			continue
 		}
 		lock := externalLock{
-			Scheme: chaos.Scheme{
-				Name:    p.Name,
-				About:   p.About,
-				Program: fmt.Sprintf("%s lock %s", cmdline.Quote(program), p.Name),
-				Masters: maxMasters,
-			},
+			Name:     p.Name,
+			About:    p.About,
+			Program:  fmt.Sprintf("%s lock %s", cmdline.Quote(program), p.Name),
+			Masters:  maxMasters,
 			like:     append(onOneMaster, onFiveMasters...),
 			minTTL:   time.Duration(p.MinTTL) * time.Millisecond,
 			option:   cmdline.Setting("PEERS", p.Name),

@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/live/cluster"
 	"github.com/quorumlock/quorumlock/internal/testenv"
 )
@@ -30,8 +29,8 @@ func TestOmitBrokenPeersOmitsOnlyThoseThatWereNotNamed(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			peers := []externalLock{
-				{Scheme: chaos.Scheme{Name: "redsync"}},
-				{Scheme: chaos.Scheme{Name: "zookeeper"}, clusters: broken},
+				{Name: "redsync"},
+				{Name: "zookeeper", clusters: broken},
 			}
 			s := &Suite{sel: selection{Options: Options{Peers: tt.selected}, external: peers}}
 			var out strings.Builder

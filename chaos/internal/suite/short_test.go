@@ -53,7 +53,7 @@ func TestShortRunGivesTheSameTableAdviceAndRulingsAsAll(t *testing.T) {
 	}
 	for name, given := range map[string]int{"the harness's masters": 0, "three existing masters": 3} {
 		short := simulatedResults(t, selection{given: given})
-		all := simulatedResults(t, selection{given: given, Options: Options{All: true}})
+		all := simulatedResults(t, selection{given: given, All: true})
 		assert.Less(t, 3*len(short.Cells), len(all.Cells), name)
 
 		for page, write := range pages {

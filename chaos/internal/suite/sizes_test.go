@@ -20,7 +20,7 @@ import (
 func TestCellsFitAnyNumberOfExistingMasters(t *testing.T) {
 	for given := 1; given <= chaos.MaxMasters; given++ {
 		t.Run(fmt.Sprintf("%d masters", given), func(t *testing.T) {
-			sel := selection{given: given, Options: Options{Guard: "no-guard"}}
+			sel := selection{given: given, Guard: "no-guard"}
 			var out strings.Builder
 
 			runs, err := sel.cells()

@@ -55,7 +55,7 @@ func TestRecordHasEachCompletedRunOnceWheneverTheSuiteStops(t *testing.T) {
 		"after the scenarios": {searched, completed},
 	}
 	for name, cells := range cellsAtStop {
-		record := Record{Results: report.Results{Cells: cells}}
+		record := Record{Cells: cells}
 
 		s.addCompleted(&record)
 

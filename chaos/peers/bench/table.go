@@ -21,19 +21,20 @@ func (t table) write(w io.Writer, title string) {
 		}
 	}
 	for n, row := range t {
-		rule := "|"
+		var rule strings.Builder
+		rule.WriteString("|")
 		for i, cell := range row {
 			if i == 0 {
 				fmt.Fprintf(w, "| %-*s ", widths[i], cell)
-				rule += strings.Repeat("-", widths[i]+2) + "|"
+				rule.WriteString(strings.Repeat("-", widths[i]+2) + "|")
 			} else {
 				fmt.Fprintf(w, "| %*s ", widths[i], cell)
-				rule += strings.Repeat("-", widths[i]+1) + ":|"
+				rule.WriteString(strings.Repeat("-", widths[i]+1) + ":|")
 			}
 		}
 		fmt.Fprintln(w, "|")
 		if n == 0 {
-			fmt.Fprintln(w, rule)
+			fmt.Fprintln(w, rule.String())
 		}
 	}
 }

@@ -95,7 +95,7 @@ func (r readers) unexpired(entries []transport.Reader) []transport.Reader {
 // returns an empty one in which the writers' priority starts now.
 func (r readers) readList() (list readerList) {
 	if list.Readers, list.exists = transport.ParseReaders(r.text(r.key)); !list.exists {
-		return readerList{Readers: transport.Readers{Gate: r.time().Add(priorityTTL)}}
+		return readerList{Gate: r.time().Add(priorityTTL)}
 	}
 	list.Entries = r.unexpired(list.Entries)
 	list.marked = slices.ContainsFunc(list.Entries, func(e transport.Reader) bool { return e.Marked })

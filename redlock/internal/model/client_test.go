@@ -44,10 +44,10 @@ func (o *offers) anyArrival(accepts func([]vote.Reply) bool, before ...vote.Repl
 
 		// Any master may also refuse, have no key, be down, or be rejoining.
 		replies := []vote.Reply{
-			{Reply: transport.Reply{Status: transport.Held, Holder: "rival"}},
-			{Reply: transport.Reply{Status: transport.Gone}},
-			{Reply: transport.Reply{Err: errors.New("down")}},
-			{Reply: transport.Reply{Status: transport.Done, Token: 1}, Delay: rejoin.Delay{Left: time.Second}},
+			{Status: transport.Held, Holder: "rival"},
+			{Status: transport.Gone},
+			{Err: errors.New("down")},
+			{Status: transport.Done, Token: 1, Delay: rejoin.Delay{Left: time.Second}},
 		}
 		for _, r := range offered {
 			replies = append(replies, vote.Reply{Reply: r})
@@ -167,7 +167,7 @@ var mayTakeSlot = cached(func(p pick) bool {
 	}
 	return p.offers(grantSlot).anyArrival(func(replies []vote.Reply) bool {
 		var choice vote.SlotChoice
-		b := count(transport.Request{AnySlot: true, Kind: transport.Kind{Slots: slotCount}}, &choice, replies)
+		b := count(transport.Request{AnySlot: true, Slots: slotCount}, &choice, replies)
 		return vote.ChooseToken(b).Action == vote.Accept && choice.Slot == int16(p.n)
 	})
 })

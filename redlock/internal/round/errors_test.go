@@ -44,7 +44,7 @@ func TestRoundNeverCountsAnErrorAsAVote(t *testing.T) {
 					vote.NoChoice{}, &vote.SlotChoice{}, &vote.TokenChoice{}, &vote.Renewal{}, vote.Skip{},
 				}
 				for _, choice := range choices {
-					r, _ := c.prepare(transport.Request{Op: op, Name: "lock", Kind: transport.Kind{Slots: 2}})
+					r, _ := c.prepare(transport.Request{Op: op, Name: "lock", Slots: 2})
 					r.Choice = choice
 
 					r.Send()

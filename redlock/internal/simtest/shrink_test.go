@@ -32,10 +32,10 @@ func shrink(t *testing.T, smallest plan.Plan, f *verify.Failure) (plan.Plan, *ve
 		try(func(p *plan.Plan) { p.Callers = slices.DeleteFunc(p.Callers, usesOtherLocks) })
 	}
 	// The loops that delete run backward, so that the remaining indexes stay valid.
-	for i := len(smallest.Callers) - 1; i >= 0; i-- {
+	for i := range slices.Backward(smallest.Callers) {
 		try(func(p *plan.Plan) { p.Callers = slices.Delete(p.Callers, i, i+1) })
 	}
-	for i := len(smallest.Faults) - 1; i >= 0; i-- {
+	for i := range slices.Backward(smallest.Faults) {
 		try(func(p *plan.Plan) { p.Faults = slices.Delete(p.Faults, i, i+1) })
 	}
 	for i := range smallest.Faults {
@@ -45,7 +45,7 @@ func shrink(t *testing.T, smallest plan.Plan, f *verify.Failure) (plan.Plan, *ve
 			})
 		}
 	}
-	for i := len(smallest.Clients) - 1; i >= 0; i-- {
+	for i := range slices.Backward(smallest.Clients) {
 		try(func(p *plan.Plan) { p.RemoveIdleClient(i) })
 	}
 	for i := range smallest.Masters {

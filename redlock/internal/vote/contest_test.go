@@ -117,7 +117,7 @@ func TestNextMoveLetsTheSmallestValueLead(t *testing.T) {
 }
 
 func TestNextMoveLetsOnlyAWriterOutnumberTheReaders(t *testing.T) {
-	reader := transport.Request{Kind: transport.Kind{Shared: true}}
+	reader := transport.Request{Shared: true}
 	b := countReplies(reader, NoChoice{}, grant(5), grant(5), heldByReaders, otherLibrary(1), failure)
 
 	assert.Equal(t, Finish, NextMove(b, Standing{Value: ourValue, Rivals: noRivalStays}))

@@ -32,7 +32,7 @@ const (
 // countSurveys counts the replies to a request for any of three slots that tries slot 1 first. There
 // are five masters, and those without a reply are still pending.
 func countSurveys(op transport.Op, replies []slotStates) (*SlotChoice, *Ballot) {
-	request := transport.Request{Op: op, AnySlot: true, Kind: transport.Kind{Slots: 3, Slot: 1}}
+	request := transport.Request{Op: op, AnySlot: true, Slots: 3, Slot: 1}
 	c, b := new(SlotChoice), newBallotOfFive(request)
 	for master, states := range replies {
 		c.Count(b, states.replyOf(master))
@@ -47,7 +47,7 @@ func (states slotStates) replyOf(master int) Reply {
 			survey.Holders[slot] = clientValue(state)
 		}
 	}
-	r := Reply{Master: master, Reply: transport.Reply{Status: transport.Done, Survey: survey}}
+	r := Reply{Master: master, Status: transport.Done, Survey: survey}
 	if survey.Offered < 0 {
 		r.Status = transport.Gone
 	}

@@ -234,7 +234,7 @@ func TestTokenChoiceKeepsItsTokenOnceSettled(t *testing.T) {
 
 	choice.Settle()
 	for master := 2; master < 5; master++ { // a quorum grants another token, but too late
-		choice.Count(b, Reply{Master: master, Reply: transport.Reply{Status: transport.Done, Token: 6}})
+		choice.Count(b, Reply{Master: master, Status: transport.Done, Token: 6})
 	}
 
 	assert.Equal(t, 1, b.Yes(), "grants among %+v", b.Votes)

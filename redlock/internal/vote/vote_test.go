@@ -22,7 +22,7 @@ import (
 
 // Only the grants of the selected slot count, but a grant of any slot leaves a key on its master.
 func TestSlotChoiceCountsOneSlot(t *testing.T) {
-	request := transport.Request{AnySlot: true, Kind: transport.Kind{Slots: 3}}
+	request := transport.Request{AnySlot: true, Slots: 3}
 	grantSlot := func(slot int16) Reply {
 		r := grant(transport.Token(slot))
 		r.Survey = &transport.Survey{Offered: slot, Holders: make([]string, request.Slots)}
@@ -47,10 +47,9 @@ func TestSlotChoiceCountsOneSlot(t *testing.T) {
 			wantKeys:   3,
 		},
 		"a survey lacks some slots": {
-			replies: []Reply{{Reply: transport.Reply{
+			replies: []Reply{{
 				Status: transport.Done,
-				Survey: &transport.Survey{Holders: []string{""}},
-			}}},
+				Survey: &transport.Survey{Holders: []string{""}}}},
 		},
 		// A reply without a survey of the slots counts as a failure.
 		"the masters do not support slots": {
@@ -327,9 +326,9 @@ func clientValue(client int) string { return strings.Repeat(strconv.Itoa(client)
 
 // Replies that need no argument.
 var (
-	noKey         = Reply{Reply: transport.Reply{Status: transport.Gone}}
-	failure       = Reply{Reply: transport.Reply{Err: errors.New("down")}}
-	deleted       = Reply{Reply: transport.Reply{Status: transport.Done}} // the reply to a release
+	noKey         = Reply{Status: transport.Gone}
+	failure       = Reply{Err: errors.New("down")}
+	deleted       = Reply{Status: transport.Done} // the reply to a release
 	heldByReaders = heldByReadersFor(0)
 )
 
@@ -344,7 +343,7 @@ func grant(counter transport.Token) Reply { return grantAt(counter, 0) }
 
 // grantAt is a grant from a master whose clock shows now.
 func grantAt(counter transport.Token, now int64) Reply {
-	return Reply{Reply: transport.Reply{Status: transport.Done, Token: counter, Time: now}}
+	return Reply{Status: transport.Done, Token: counter, Time: now}
 }
 
 // grantOwnTime is a grant whose counter is the master's own time.
@@ -357,18 +356,17 @@ func rejoining(counter transport.Token) Reply {
 
 // counterAhead refuses a confirmation because the master's counter is above the token.
 func counterAhead(counter transport.Token) Reply {
-	return Reply{Reply: transport.Reply{Status: transport.Ahead, Token: counter}}
+	return Reply{Status: transport.Ahead, Token: counter}
 }
 
 // held is the reply of a master whose key has the given value for another n seconds. Its counter is
 // also n.
 func held(value string, n int) Reply {
-	return Reply{Reply: transport.Reply{
+	return Reply{
 		Status: transport.Held,
 		Holder: value,
 		Token:  transport.Token(n),
-		Quiet:  time.Duration(n) * time.Second,
-	}}
+		Quiet:  time.Duration(n) * time.Second}
 }
 
 // These functions return a refusal for each kind of holder.

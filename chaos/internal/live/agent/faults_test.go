@@ -99,7 +99,7 @@ func TestPartitionHangsConnectionsToServersWithoutPing(t *testing.T) {
 	link, err := proxy.New(startGreeter(t))
 	require.NoError(t, err)
 	defer link.Close()
-	c := Client{Config: Config{NoPing: true}, ctx: testenv.Bounded(t), links: map[string]*proxy.Proxy{"A": link}}
+	c := Client{NoPing: true, ctx: testenv.Bounded(t), links: map[string]*proxy.Proxy{"A": link}}
 
 	for partitions := 1; partitions <= 2; partitions++ {
 		_, err = c.Partition("A")

@@ -15,12 +15,12 @@ import (
 func jointSearches() []search {
 	all := []search{
 		{name: "calm", draw: clients(3, 2), exclusive: true,
-			waiterRules: waiterRules{faultFree: true, unused: reservation + 2*moment}},
+			faultFree: true, unused: reservation + 2*moment},
 		{name: "lost", draw: loseSome, exclusive: true, tidy: noKey},
 		{name: "late", draw: contended(mixedFaults), extend: 20 * ttl, counting: true, exclusive: true,
-			waiterRules: waiterRules{givesUp: true, duplicates: true}},
+			givesUp: true, duplicates: true},
 		{name: "vanish", draw: contended(mixedFaultsAndEvict), extend: 20 * ttl, counting: true,
-			waiterRules: waiterRules{duplicates: true}},
+			duplicates: true},
 	}
 	for i := range all {
 		s := &all[i]

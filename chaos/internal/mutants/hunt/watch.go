@@ -139,7 +139,7 @@ func (w *watch) begin(request *transport.Request) *round {
 // beginAttempt records the attempt that request starts, and repeats the request if the search calls
 // for that.
 func (w *watch) beginAttempt(request *transport.Request) *grant {
-	g := &grant{LeaseBound: check.LeaseBound{Value: request.Value}, name: request.Name, limit: math.MaxInt64}
+	g := &grant{Value: request.Value, name: request.Name, limit: math.MaxInt64}
 	if extend := w.trial.search.extend; extend > 0 {
 		g.limit = w.now() + extend
 	}

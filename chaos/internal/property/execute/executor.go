@@ -5,7 +5,6 @@ package execute
 import (
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/property/gen"
-	"github.com/quorumlock/quorumlock/chaos/internal/property/rule"
 	"github.com/quorumlock/quorumlock/chaos/internal/sim"
 )
 
@@ -38,7 +37,7 @@ func NewExecutor(hooks Hooks) Executor { return Executor{hooks: hooks} }
 
 // Simulate runs a script in virtual time, and records the states that a run on servers must match.
 func (e Executor) Simulate(s gen.Script, sys System) Run {
-	r := Run{Script: s, Lock: sys.Lock, Result: rule.Result{Guard: sys.Guard}}
+	r := Run{Script: s, Lock: sys.Lock, Guard: sys.Guard}
 	scenario := e.scenario(s, func(x *Execution) {
 		r.Racy = x.racy
 		if !r.Racy {

@@ -90,7 +90,7 @@ var shapes = slices.Concat(
 
 // Generate returns the plan of a seed.
 func Generate(seed uint64) Plan {
-	g := &generator{Source: random.New(^seed), Plan: Plan{Seed: seed}}
+	g := &generator{Source: random.New(^seed), Seed: seed}
 	g.ttl = random.OneOf(g, 300*ms, second, 2*second, 2*second, 4*second, 10*second, 10*second, 30*second)
 	g.extras = random.OneOf(g, 0, 10, 30)
 	g.kinds = random.OneOf(g, kindMixes...)
