@@ -33,7 +33,8 @@ func mastersWithSplitReaders() *memoryMasters {
 	for master := range m.masters {
 		m.deliver(request{
 			Op: transport.OpAcquire, Shared: true, Name: "lock",
-			Value: goneHolder, Token: epoch.UnixMicro() + int64(master), TTL: time.Hour}, master)
+			Value: goneHolder, Token: epoch.UnixMicro() + int64(master), TTL: time.Hour,
+		}, master)
 	}
 	return m
 }

@@ -50,10 +50,10 @@ func (o outcome) fitsResults(other outcome) bool {
 
 func (o outcome) String() string {
 	var text strings.Builder
-	text.WriteString(fmt.Sprintf("%+v", o.state))
+	fmt.Fprintf(&text, "%+v", o.state)
 	for role, call := range o.calls {
 		if call.succeeded() && call.observed != nil {
-			text.WriteString(fmt.Sprintf(", %s observes %+v", roleNames[role], call.observed))
+			fmt.Fprintf(&text, ", %s observes %+v", roleNames[role], call.observed)
 		}
 	}
 	return text.String()

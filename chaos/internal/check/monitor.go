@@ -103,9 +103,9 @@ func (m *LeaseMonitor) Replied(r *transport.Request, reply transport.Reply) {
 // round returns the round that r belongs to, or nil if r is not part of the latest attempt.
 func (m *LeaseMonitor) round(r *transport.Request) *sentRound {
 	// Search backward, because a lock that is extended for hours accumulates many rounds.
-	for _, v := range slices.Backward(m.rounds) {
-		if v.request == r {
-			return v.sentRound
+	for _, round := range slices.Backward(m.rounds) {
+		if round.request == r {
+			return round.sentRound
 		}
 	}
 	return nil

@@ -98,8 +98,8 @@ func (r Results) comparisonConclusion() string {
 		return ""
 	}
 	var text strings.Builder
-	text.WriteString(fmt.Sprintf("A holder that paused past its lease broke %d of the %d locks, on %s",
-		len(broken), len(g.schemes), english.List(systems)))
+	fmt.Fprintf(&text, "A holder that paused past its lease broke %d of the %d locks, on %s",
+		len(broken), len(g.schemes), english.List(systems))
 	for _, group := range others {
 		text.WriteString("; " + english.List(group.Names) + " " + group.Text)
 	}

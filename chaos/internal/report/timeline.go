@@ -82,8 +82,7 @@ type timelineBuilder struct {
 
 // newTimeline lays out h with one row per event and one column per participant.
 func newTimeline(h chaos.History, guard chaos.Guard) timeline {
-	b := timelineBuilder{index: map[string]int{},
-		Tokens: play.ShortTokensOf(h)}
+	b := timelineBuilder{index: map[string]int{}, Tokens: play.ShortTokensOf(h)}
 	b.labeler = newLabeler(guard, b.Tokens)
 	b.addColumns(h)
 	events := withLeaseEnds(h)

@@ -177,8 +177,10 @@ func (s story) steps() *rapid.Generator[step] {
 // request draws one client's request, with the fields that its operation uses.
 func (s story) request(t *rapid.T) transport.Request {
 	client := pick(t, s.clients...)
-	r := transport.Request{Op: pick(t, s.ops...), Name: pick(t, s.names...), Value: values[client],
-		Kind: s.kinds[client%len(s.kinds)]}
+	r := transport.Request{
+		Op: pick(t, s.ops...), Name: pick(t, s.names...), Value: values[client],
+		Kind: s.kinds[client%len(s.kinds)],
+	}
 	if r.Slots > 0 {
 		r.Slot = pick[int16](t, 0, 1, 2) % r.Slots
 		r.AnySlot = r.Op == transport.OpWait || r.Op == transport.OpAcquire && !oneIn(t, 3)

@@ -49,7 +49,8 @@ func TestSlotChoiceCountsOneSlot(t *testing.T) {
 		"a survey lacks some slots": {
 			replies: []Reply{{
 				Status: transport.Done,
-				Survey: &transport.Survey{Holders: []string{""}}}},
+				Survey: &transport.Survey{Holders: []string{""}},
+			}},
 		},
 		// A reply without a survey of the slots counts as a failure.
 		"the masters do not support slots": {

@@ -50,7 +50,8 @@ func waiterSearches() (all []search) {
 		guard:     chaos.NoGuard,
 		rejoin:    true,
 		exclusive: true,
-		kind:      kind{name: "readers", slots: 1, readers: 3}, longest: ttl / 2,
+		kind:      kind{name: "readers", slots: 1, readers: 3},
+		longest:   ttl / 2,
 	})
 }
 

@@ -27,8 +27,9 @@ var PlansWithCorrectClocks = rapid.Custom(func(t *rapid.T) sim.Plan {
 		Rounds:   1,
 		Work:     between(time.Second/2, 4*time.Second).Draw(t, "work"),
 		Seed:     rapid.Uint64Max(1000).Draw(t, "network"),
-		For:      6 * time.Second, Lease: time.Second,
-		Faults: rapid.SliceOfN(stalls, 0, 3).Draw(t, "stalls"),
+		For:      6 * time.Second,
+		Lease:    time.Second,
+		Faults:   rapid.SliceOfN(stalls, 0, 3).Draw(t, "stalls"),
 	}
 	if rapid.Bool().Draw(t, "biased") {
 		biasTowardSkippedTokens(t, &plan)
