@@ -58,11 +58,6 @@ func (r *request) run(ctx context.Context, until round.Policy) {
 	r.Flush()
 }
 
-// decide applies decision to the votes that r has received so far.
-func decide[T any](r *request, decision func(*vote.Ballot) T) T {
-	return round.Decide(&r.Round, decision)
-}
-
 // trace calls [Trace.RoundStarted] and starts collecting replies for [Trace.MasterAnswered]. The
 // caller must call Flush after waiting for the round.
 func (r *request) trace() {
@@ -108,13 +103,13 @@ func (r *request) Ended() {
 
 // fail returns the error for a failed round. The error matches kind, such as ErrHeld.
 func (r *request) fail(kind error) error {
-	return decide(r, func(b *vote.Ballot) error { return r.quorumError(&r.Request, b, kind) })
+	return r.Decide(func(b *vote.Ballot) error { return r.quorumError(&r.Request, b, kind) })
 }
 
 // acquireError returns the error for a failed acquire or confirm round.
 func (r *request) acquireError(ctx context.Context) error {
 	// The context is read afterward: if it is a lock's, its Err method takes that lock's mutex.
-	return r.withInterruption(ctx, decide(r, r.refusalError))
+	return r.withInterruption(ctx, r.Decide(r.refusalError))
 }
 
 // refusalError returns the error for the given votes on an acquire or confirm round.
@@ -133,7 +128,7 @@ func (r *request) withInterruption(ctx context.Context, err error) error {
 // releaseError converts a release's votes into an error, or nil on success. repeated indicates that
 // the caller sent an earlier release, which may have deleted the key.
 func (r *request) releaseError(repeated bool) error {
-	return decide(r, func(b *vote.Ballot) error {
+	return r.Decide(func(b *vote.Ballot) error {
 		if outcome := vote.Release(b, repeated); outcome != vote.Success {
 			return r.quorumError(&r.Request, b, outcomeErrors[outcome])
 		}
@@ -152,7 +147,7 @@ func (r *request) releaseError(repeated bool) error {
 // If too few masters have replied to tell, the result is reported later. Otherwise callers whose
 // deadlines are shorter than the master timeout would never detect an outage.
 func (r *request) reportFailure() error {
-	failure := round.DecideOrRemind(&r.Round, func(b *vote.Ballot) (_ *QuorumError, tooEarly bool) {
+	failure := r.DecideOrRemind(func(b *vote.Ballot) (_ *QuorumError, tooEarly bool) {
 		switch {
 		case r.showsOutage(b):
 			return r.quorumError(&r.Request, b, ErrNoQuorum), false

@@ -131,17 +131,17 @@ func (v *Voters) SetAwaitedReports(awaited bool) { v.awaitedReports.Store(awaite
 // result stands. If the result rests on the votes of masters that, as other replies have shown since,
 // may have lost the lock in a restart, Review returns the votes without them.
 func (r *Round) Review(ctx context.Context, failed bool) (overruled *vote.Ballot) {
-	if Decide(r, func(b *vote.Ballot) bool { return r.doubts == nil || failed && b.Vetoed() }) {
+	if r.Decide(func(b *vote.Ballot) bool { return r.doubts == nil || failed && b.Vetoed() }) {
 		return nil
 	}
-	if !r.voters.awaitedReports.Load() && !Decide(r, r.hasAllEvidence) {
+	if !r.voters.awaitedReports.Load() && !r.Decide(r.hasAllEvidence) {
 		r.Wait(ctx, Policy{Decided: r.hasAllEvidence, Within: r.voters.link.Since(r.Start) + firstReportWait})
 		r.voters.awaitedReports.Store(ctx.Err() == nil)
 	}
-	if !Decide(r, r.isReviewed) { // a needless wait would reset r.TimedOut
+	if !r.Decide(r.isReviewed) { // a needless wait would reset r.TimedOut
 		r.Wait(ctx, Policy{Decided: r.isReviewed})
 	}
-	return Decide(r, r.overruled)
+	return r.Decide(r.overruled)
 }
 
 // hasAllEvidence reports whether the outstanding replies cannot overrule the round, because its

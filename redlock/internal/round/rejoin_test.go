@@ -14,7 +14,7 @@ func TestOverruledRoundKeepsItsOwnVotes(t *testing.T) {
 	r.Ballot = vote.NewBallot(&r.Request, 3, make([]vote.Vote, 5))
 	r.Veto(3, "a holder with another list")
 
-	overruled := Decide(r, r.overruled)
+	overruled := r.Decide(r.overruled)
 	r.Veto(4, "a later reply")
 
 	assert.True(t, overruled.Votes[3].Vetoes())

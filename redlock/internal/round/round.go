@@ -61,7 +61,7 @@ type Observer interface {
 	// granted it, while a reply is still outstanding.
 	Refused(masters []int)
 
-	// Remind is called after a reply that [DecideOrRemind] has asked for.
+	// Remind is called after a reply that [Round.DecideOrRemind] has asked for.
 	Remind()
 
 	// Overruled is called at most once, if a round loses its quorum after [Round.KeepReviewing].
@@ -75,7 +75,7 @@ type Observer interface {
 // continues in the background until every master has replied or timed out.
 //
 // The caller may change the exported fields between Init and Send. From then until
-// [Observer.Ended], it must read the ballot only through [Decide] or [Round.Snapshot].
+// [Observer.Ended], it must read the ballot only through [Round.Decide] or [Round.Snapshot].
 type Round struct {
 	transport.Request
 
@@ -227,15 +227,15 @@ func (r *Round) earlyRefusals() []int {
 
 // Decide applies decision to the votes received so far. It holds r.mu during the call because more
 // replies may arrive.
-func Decide[T any](r *Round, decision func(*vote.Ballot) T) T {
+func (r *Round) Decide[T any](decision func(*vote.Ballot) T) T {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return decision(&r.Ballot)
 }
 
-// DecideOrRemind is like [Decide]. If the decision says that it is too early, the round also calls
+// DecideOrRemind is like [Round.Decide]. If the decision says that it is too early, the round also calls
 // [Observer.Remind] after each further reply, until a later call says otherwise.
-func DecideOrRemind[T any](r *Round, decision func(*vote.Ballot) (_ T, tooEarly bool)) (result T) {
+func (r *Round) DecideOrRemind[T any](decision func(*vote.Ballot) (_ T, tooEarly bool)) (result T) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	result, r.remind = decision(&r.Ballot)

@@ -83,8 +83,8 @@ func TestRoundCountsARestartedMastersRefusalOnlyTheSecondTime(t *testing.T) {
 		second.SeenHolders = first.UnconfirmedHolders()
 		second.Send()
 
-		assert.False(t, round.Decide(first, (*vote.Ballot).Contested))
-		assert.True(t, round.Decide(second, (*vote.Ballot).Contested))
+		assert.False(t, first.Decide((*vote.Ballot).Contested))
+		assert.True(t, second.Decide((*vote.Ballot).Contested))
 		assert.Empty(t, second.UnconfirmedHolders())
 	})
 }
@@ -111,7 +111,7 @@ func (c *cluster) grantByYoungMasters(t *testing.T, olderReplyAfter time.Duratio
 	c.restartEmpty(0, 1, 2)
 	c.delays[3], c.delays[4] = olderReplyAfter, olderReplyAfter+ms
 	r, o := c.send(acquire)
-	require.True(t, round.Decide(r, (*vote.Ballot).Won))
+	require.True(t, r.Decide((*vote.Ballot).Won))
 	return r, o
 }
 
@@ -132,7 +132,7 @@ func TestReviewAcceptsNewMastersAtOnce(t *testing.T) {
 		r, _ := c.send(acquire)
 
 		assert.Nil(t, r.Review(t.Context(), false))
-		assert.True(t, round.Decide(r, (*vote.Ballot).Won))
+		assert.True(t, r.Decide((*vote.Ballot).Won))
 		assert.Zero(t, c.link.Since(r.Start))
 	})
 }
@@ -216,11 +216,11 @@ func TestDecideOrRemindRemindsAfterEachReplyWhileItIsTooEarly(t *testing.T) {
 		r, o := c.send(acquire)
 		grantsOfAQuorum := func(b *vote.Ballot) (int, bool) { return b.Yes(), !b.Quorate() }
 
-		assert.Equal(t, 1, round.DecideOrRemind(r, grantsOfAQuorum))
+		assert.Equal(t, 1, r.DecideOrRemind(grantsOfAQuorum))
 		sleep(20 * ms)
 		assert.Equal(t, []string{"remind", "remind"}, o.take())
 
-		assert.Equal(t, 3, round.DecideOrRemind(r, grantsOfAQuorum))
+		assert.Equal(t, 3, r.DecideOrRemind(grantsOfAQuorum))
 		sleep(20 * ms)
 		assert.Equal(t, []string{"ended"}, o.take())
 	})

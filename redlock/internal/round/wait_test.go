@@ -66,7 +66,7 @@ func TestWaitReturnsWithItsContextWhileTheRoundContinues(t *testing.T) {
 		assert.Equal(t, 30*ms, c.link.Since(r.Start))
 		assert.False(t, r.Snapshot().TimedOut)
 		sleep(timeout)
-		assert.Equal(t, 5, round.Decide(r, (*vote.Ballot).Yes))
+		assert.Equal(t, 5, r.Decide((*vote.Ballot).Yes))
 	})
 }
 
