@@ -73,15 +73,15 @@ type footer struct {
 
 // cutFooter splits the script's output into the per-request lines and the footer.
 func cutFooter(text string) (lines string, f footer, ok bool) {
-	end := strings.LastIndexByte(text, '\n')
-	if end < 0 {
+	lines, last, found := strings.CutLast(text, "\n")
+	if !found {
 		return "", f, false
 	}
-	seconds, rest, ok1 := cutNumber(text[end+1:])
+	seconds, rest, ok1 := cutNumber(last)
 	microseconds, rest, ok2 := cutNumber(rest)
 	uptime, ok3 := parseNumber(rest)
 	f = footer{time: seconds*1e6 + microseconds, uptime: time.Duration(uptime) * time.Second}
-	return text[:end], f, ok1 && ok2 && ok3
+	return lines, f, ok1 && ok2 && ok3
 }
 
 // addTo copies the master's time and uptime into reply if r asked for them, unless the reply is an

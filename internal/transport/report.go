@@ -53,9 +53,9 @@ var evictionFooters = footersWith(" evictions")
 // withEvictions removes the count of evicted keys from the script's output, and returns a report
 // with that count. If the script has read no count, it returns both arguments unchanged.
 func withEvictions(text string, report *rejoin.Report) (string, *rejoin.Report) {
-	end := strings.LastIndexByte(text, '\n')
-	digits, found := strings.CutPrefix(text[end+1:], "V")
-	if !found || end < 0 {
+	lines, last, _ := strings.CutLast(text, "\n")
+	digits, found := strings.CutPrefix(last, "V")
+	if !found {
 		return text, report
 	}
 	if count, ok := parseNumber(digits); ok && report != nil {
@@ -63,7 +63,7 @@ func withEvictions(text string, report *rejoin.Report) (string, *rejoin.Report) 
 		counted.Evicted, counted.Cached = count, false
 		report = &counted
 	}
-	return text[:end], report
+	return lines, report
 }
 
 // serverReports holds the result of one INFO command: fresh for the requests that it traveled with,

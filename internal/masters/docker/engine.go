@@ -225,8 +225,8 @@ func (e *engine) pull(ctx context.Context) error {
 // that includes a port. A digest takes the place of the tag.
 func (e *engine) splitImage() (repository, tag string) {
 	name, digest, _ := strings.Cut(e.image, "@")
-	if colon := strings.LastIndexByte(name, ':'); colon > strings.LastIndexByte(name, '/') {
-		name, tag = name[:colon], name[colon+1:]
+	if before, after, _ := strings.CutLast(name, ":"); !strings.Contains(after, "/") {
+		name, tag = before, after
 	}
 	return name, cmp.Or(digest, tag, "latest")
 }
