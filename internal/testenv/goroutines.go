@@ -1,6 +1,8 @@
 package testenv
 
 import (
+	"fmt"
+	"os"
 	"runtime"
 	"runtime/pprof"
 	"strings"
@@ -46,6 +48,20 @@ func awaitAtMost(t testing.TB, want int, count func() int) {
 	if !t.Failed() && !poll(func() bool { return count() <= want }) {
 		t.Fatalf("%d goroutines are running, want at most %d:\n%s", count(), want, stacks())
 	}
+}
+
+// FailOnBlockedGoroutines returns the exit status for TestMain, given that of the tests. It fails if
+// they have left a goroutine that can never be woken. Unlike a count, this needs no waiting, and
+// ignores the goroutines of open servers and connections.
+func FailOnBlockedGoroutines(status int) int {
+	var leaked strings.Builder
+	profile := pprof.Lookup("goroutineleak")
+	profile.WriteTo(&leaked, 1) // runs the garbage collection that finds them
+	if status == 0 && profile.Count() > 0 {
+		fmt.Fprintf(os.Stderr, "goroutines are blocked forever:\n%s\n", &leaked)
+		return 1
+	}
+	return status
 }
 
 // stacks returns the stack traces of all goroutines, separated by blank lines.

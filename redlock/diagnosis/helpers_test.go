@@ -17,7 +17,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/diagnosis"
 )
 
-func TestMain(m *testing.M) { os.Exit(masterstest.Main(m)) }
+func TestMain(m *testing.M) { os.Exit(testenv.FailOnBlockedGoroutines(masterstest.Main(m))) }
 
 // startServer returns a redis-server that has run these commands, or skips the test.
 func startServer(t *testing.T, commands ...string) *masters.Master {

@@ -337,8 +337,7 @@ func storedBodiesHandler(t testing.TB) http.HandlerFunc {
 // openHTTP starts a server, and returns a function that creates resources on it, each with its own path.
 func openHTTP(t testing.TB) func(testing.TB) resource {
 	var n atomic.Int64
-	server := httptest.NewServer(guardByPath(storedBodiesHandler(t)))
-	t.Cleanup(server.Close)
+	server := httptest.NewTestServer(t, guardByPath(storedBodiesHandler(t)))
 
 	client := &http.Client{Transport: &fence.Transport{Base: server.Client().Transport}}
 	return func(inner testing.TB) resource {

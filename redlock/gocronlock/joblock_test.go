@@ -203,6 +203,5 @@ type hungRun struct {
 // finish resumes the run, and waits until it has returned.
 func (r *hungRun) finish() {
 	close(r.resume)
-	time.Sleep(time.Second)
-	synctest.Wait()
+	synctest.Sleep(time.Second)
 }

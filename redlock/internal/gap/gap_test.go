@@ -56,8 +56,7 @@ func run(t *testing.T, test func(*testing.T, *fixture)) {
 
 // sleepUntil lets time pass, and waits for the background work that is then due.
 func (f *fixture) sleepUntil(at time.Duration) {
-	time.Sleep(at - f.link.Since(f.start))
-	synctest.Wait()
+	synctest.Sleep(at - f.link.Since(f.start))
 }
 
 // turn sleeps until the release, and returns the turn of an exclusive holder that got the lock at once.

@@ -107,12 +107,6 @@ func (c *cluster) run(t *testing.T, request transport.Request) vote.Ballot {
 	return r.Snapshot()
 }
 
-// sleep lets d pass, and then waits until the replies that were due have been handled.
-func sleep(d time.Duration) {
-	time.Sleep(d)
-	synctest.Wait()
-}
-
 // An observer records the calls of [round.Observer] and [round.Tracer]. It treats the holder "misfit" as a veto.
 type observer struct {
 	mu    sync.Mutex

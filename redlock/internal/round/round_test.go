@@ -2,6 +2,7 @@ package round_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 	"unique"
 
@@ -48,7 +49,7 @@ func TestRoundCountsNoVoteOfAMasterThatMayHaveLostALock(t *testing.T) {
 			test.fault(c.masters[4])
 
 			during := c.run(t, test.request)
-			sleep(ttl + time.Second)
+			synctest.Sleep(ttl + time.Second)
 			after := c.run(t, test.request)
 
 			assert.Equal(t, 4, during.Yes(), "cause %d", cause)
@@ -158,7 +159,7 @@ func TestKeepReviewingReportsOnceThatALateReplyOverrulesTheGrant(t *testing.T) {
 
 		r.KeepReviewing()
 		assert.Empty(t, o.take())
-		sleep(timeout)
+		synctest.Sleep(timeout)
 
 		assert.Equal(t, []string{"overruled with 0 grants", "refused by [3]", "ended"}, o.take())
 	})
@@ -172,7 +173,7 @@ func TestKeepReviewingReportsAVetoThatArrivedBeforeOrAfterIt(t *testing.T) {
 			r, o := c.send(acquire)
 
 			r.KeepReviewing()
-			sleep(timeout)
+			synctest.Sleep(timeout)
 
 			assert.ElementsMatch(t, []string{"overruled with 4 grants", "ended"}, o.take(), "veto after %v", delay)
 		})
@@ -186,11 +187,11 @@ func TestRoundEndsOnlyWhenEveryMasterHasRepliedOrTimedOut(t *testing.T) {
 		c.delays[4] = never
 		_, o := c.send(acquire)
 
-		sleep(timeout - ms)
+		synctest.Sleep(timeout - ms)
 		assert.Empty(t, o.take())
 		assert.Equal(t, int64(1), c.link.Work(), "work that Close must wait for")
 
-		sleep(ms)
+		synctest.Sleep(ms)
 		assert.Equal(t, []string{"ended"}, o.take())
 		assert.Zero(t, c.link.Work())
 	})
@@ -203,9 +204,9 @@ func TestRoundReportsRefusalsBetweenTheGrantAndTheLastReply(t *testing.T) {
 
 		_, o := c.send(acquire)
 		assert.Empty(t, o.take(), "calls before the grant")
-		sleep(10 * ms)
+		synctest.Sleep(10 * ms)
 		assert.Equal(t, []string{"refused by [0]"}, o.take())
-		sleep(10 * ms)
+		synctest.Sleep(10 * ms)
 		assert.Equal(t, []string{"ended"}, o.take())
 	})
 }
@@ -217,11 +218,11 @@ func TestDecideOrRemindRemindsAfterEachReplyWhileItIsTooEarly(t *testing.T) {
 		grantsOfAQuorum := func(b *vote.Ballot) (int, bool) { return b.Yes(), !b.Quorate() }
 
 		assert.Equal(t, 1, r.DecideOrRemind(grantsOfAQuorum))
-		sleep(20 * ms)
+		synctest.Sleep(20 * ms)
 		assert.Equal(t, []string{"remind", "remind"}, o.take())
 
 		assert.Equal(t, 3, r.DecideOrRemind(grantsOfAQuorum))
-		sleep(20 * ms)
+		synctest.Sleep(20 * ms)
 		assert.Equal(t, []string{"ended"}, o.take())
 	})
 }
@@ -237,7 +238,7 @@ func TestFlushTracesTheAnswersSoFarAndLeavesTheRestToTheRound(t *testing.T) {
 
 		r.Flush()
 		assert.Equal(t, []string{"master 0 took 1ms", "master 1 took 2ms", "master 2 took 3ms"}, tracer.take())
-		sleep(timeout)
+		synctest.Sleep(timeout)
 		assert.Equal(t, []string{"master 3 took 4ms", "master 4 took 5ms"}, tracer.take())
 	})
 }

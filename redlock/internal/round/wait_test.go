@@ -3,6 +3,7 @@ package round_test
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -65,7 +66,7 @@ func TestWaitReturnsWithItsContextWhileTheRoundContinues(t *testing.T) {
 
 		assert.Equal(t, 30*ms, c.link.Since(r.Start))
 		assert.False(t, r.Snapshot().TimedOut)
-		sleep(timeout)
+		synctest.Sleep(timeout)
 		assert.Equal(t, 5, r.Decide((*vote.Ballot).Yes))
 	})
 }
