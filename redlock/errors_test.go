@@ -338,7 +338,6 @@ func TestQuorumErrorCountsAMissingKeyAsARefusal(t *testing.T) {
 func TestSentinelsMatchOnlyTheirDocumentedParents(t *testing.T) {
 	parents := map[error]error{
 		redlock.ErrRevoked: redlock.ErrLost,
-		redlock.ErrClosed:  redlock.ErrInvalid,
 		redlock.ErrUnfit:   redlock.ErrInvalid,
 	}
 	for err, parent := range parents {

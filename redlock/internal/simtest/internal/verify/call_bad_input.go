@@ -34,7 +34,7 @@ func (r *run) passBadInput(c *call) {
 
 	for _, err := range []error{quorumErr, optionErr, nameErr, setErr, statusErr, doErr, revokeErr} {
 		closed := errors.Is(err, redlock.ErrClosed) && p.closed()
-		refused := isBadInput(err) || closed
+		refused := errors.Is(err, redlock.ErrInvalid) || closed
 		r.check(badInput, refused && r.Now() == began, world.AllLocks,
 			"bad input returns %v after %v", err, r.Now()-began)
 	}

@@ -1,6 +1,7 @@
 package verify
 
 import (
+	"errors"
 	"slices"
 	"time"
 
@@ -186,7 +187,7 @@ func (r *recorder) checkQuorumKeepsKey(guarantee *Checker, g *grant, left time.D
 func (r *recorder) checkRevocation(l *lock, holders []redlock.Holder, readAt time.Duration, err error) {
 	seesHolders := r.tolerance.revokes && r.tolerance.sameSetup
 	if err != nil || !seesHolders {
-		r.check(badInput, !isBadInput(err), l.name, "Revoke refuses the holders of Status: %v", err)
+		r.check(badInput, !errors.Is(err, redlock.ErrInvalid), l.name, "Revoke refuses the holders of Status: %v", err)
 		return
 	}
 

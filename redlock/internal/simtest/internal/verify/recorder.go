@@ -125,7 +125,7 @@ func (r *recorder) begin(c *call) {
 
 // finish records and checks the result of a call, and returns its grants.
 func (r *recorder) finish(c *call, err error, locks ...*redlock.Lock) (grants []*grant) {
-	if isBadInput(err) {
+	if errors.Is(err, redlock.ErrInvalid) {
 		r.Errorf("the plan has a bad call: %v\n%v", err, r.plan)
 	}
 
@@ -155,10 +155,6 @@ func (r *recorder) finish(c *call, err error, locks ...*redlock.Lock) (grants []
 		r.expectCleanUp(c)
 	}
 	return grants
-}
-
-func isBadInput(err error) bool {
-	return errors.Is(err, redlock.ErrInvalid) && !errors.Is(err, redlock.ErrClosed)
 }
 
 // addGrant records and checks a lock that a call has returned.
