@@ -151,12 +151,12 @@ func (b testbed) readFromReplica() error {
 // workAfterRequest runs the background work of a request after the next request has used the same lock.
 // A context from WithoutCancel still carries the mug's lock, whose token is stale by then, so the guard
 // refuses even work on another item.
-func (b testbed) workAfterRequest(useBackground bool) error {
+func (b testbed) workAfterRequest(dropLocks bool) error {
 	ctx, s, _ := b.start(defaultSettings)
-	background := context.Background()
+	var background context.Context
 	err := withItem(ctx, s.locks, s.db, "mug", func(ctx context.Context, _ *sql.Tx) error {
-		if !useBackground {
-			background = context.WithoutCancel(ctx)
+		if background = context.WithoutCancel(ctx); dropLocks {
+			background = redlock.WithoutLocks(background)
 		}
 		return nil
 	})

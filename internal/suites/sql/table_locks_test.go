@@ -65,11 +65,11 @@ func testGuardsBackgroundWork(d tokenTable) {
 	err := sell(background, "box")
 	require.ErrorIs(d, err, fence.ErrStale)
 	require.ErrorContains(d, err, `lock "lock:item:mug", which was released`)
-	require.ErrorContains(d, err, "context.Background()")
+	require.ErrorContains(d, err, "redlock.WithoutLocks")
 	require.ErrorContains(d, err, "Guard(ctx, tx, name1, name2)")
 
-	// Both remedies that the error suggests work: a new context, and naming the locks to check.
-	require.NoError(d, sell(context.Background(), "box"))
+	// Both remedies that the error suggests work: dropping the locks, and naming the locks to check.
+	require.NoError(d, sell(redlock.WithoutLocks(background), "box"))
 	box, _ := d.takeOver(background, "lock:item:box")
 	require.NoError(d, tokens.Guard(box, d.begin(readWrite), "lock:item:box"))
 }

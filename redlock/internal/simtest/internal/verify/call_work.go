@@ -53,7 +53,8 @@ func (r *run) workAndRelease(c *call, h lockHandle) {
 
 // work holds locks until c.Hold has passed, one of them is lost, or the client is closed.
 func (r *run) work(c *call, h lockHandle) {
-	working, cancel := context.WithTimeout(h.ctx, c.Hold)
+	worker := use(r, redlock.WithoutLocks)(h.ctx) // must still be canceled when a lock is lost
+	working, cancel := context.WithTimeout(worker, c.Hold)
 	defer cancel()
 	stop := context.AfterFunc(c.process.running, cancel)
 	defer stop()
