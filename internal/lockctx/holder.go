@@ -17,8 +17,12 @@ import (
 // begins with.
 const holderDigits = 16
 
-// HolderVar is the environment variable in which redlock run passes the holder to its job.
-const HolderVar = "REDLOCK_HOLDER"
+// These are environment variables in which redlock run describes the lock to its job.
+const (
+	HolderVar = "REDLOCK_HOLDER"
+	SharedVar = "REDLOCK_SHARED"
+	TokenVar  = "REDLOCK_TOKEN"
+)
 
 // NewHolder returns the holder of a grant whose key has the given value. The value is hashed,
 // because any client that knows it can release the lock.

@@ -45,7 +45,9 @@
 // holder's last write.
 //
 // Readers that share a lock have the same token, and every guard except Table lets them read
-// concurrently. Readers that use transactions must take the extra steps described at [Queryer].
+// concurrently. Readers that use transactions must take the extra steps described at [Queryer]. If
+// the context shows that the token is a reader's, a write fails with [redlock.ErrInvalid]. A guard
+// cannot tell what the statements of your own transaction do, so those must not write a reader's data.
 //
 // # What is guaranteed
 //

@@ -175,12 +175,12 @@ var sections = []section{
 		return s.inTransaction(ctx, add)
 	}},
 	{
-		// Readers hold the lock together and share a token, so the guard refuses neither write.
+		// Readers hold the lock together and share a token, so with bare tokens the guard refuses neither write.
 		name:     "readers that write",
 		brokenOn: allDrivers,
 		options:  []redlock.Option{redlock.WithShared()},
 		run: func(ctx context.Context, s service, token redlock.Token) error {
-			return s.addGuarded(ctx, s.db, token)
+			return s.addGuarded(redlock.WithoutLocks(ctx), s.db, token)
 		},
 	},
 }

@@ -199,10 +199,10 @@ func readBesideWriter(ctx context.Context, p recipeProcess) error {
 	}, redlock.WithShared())
 }
 
-// sellAsReader is wrong, because readers share a token, so the guard refuses neither write.
+// sellAsReader is wrong, because readers share a token, so with bare tokens the guard refuses neither write.
 func sellAsReader(ctx context.Context, p recipeProcess) error {
 	return p.Client.Do(ctx, "lock:item:mug", func(ctx context.Context, l *redlock.Lock) error {
-		return sellInSlot(ctx, p.db, l, p.amount)
+		return sellInSlot(redlock.WithoutLocks(ctx), p.db, l, p.amount)
 	}, redlock.WithShared())
 }
 
