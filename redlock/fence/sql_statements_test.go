@@ -43,7 +43,7 @@ func eachStockUpdate(t *testing.T, test func(*testing.T, stockUpdate)) {
 		"Set": {
 			call: func(tx *sql.Tx) error { return sqlStock.Set(t.Context(), tx, "k", ourToken, "8") },
 			update: step{
-				statement: sqlStock.WriteStatement(),
+				statement: stockWrite,
 				args:      values{"k", int64(ourToken), "8"},
 				rows:      []values{{}},
 			},
@@ -449,7 +449,7 @@ func (uncountedDB) RowsAffected() (int64, error)                                
 
 func TestSetReturnsEachDriverError(t *testing.T) {
 	set := func(tx *sql.Tx) error { return sqlStock.Set(t.Context(), tx, "k", ourToken, "8") }
-	missedUpdate := step{statement: sqlStock.WriteStatement(), args: values{"k", int64(ourToken), "8"}}
+	missedUpdate := step{statement: stockWrite, args: values{"k", int64(ourToken), "8"}}
 	requireFailureAtEachStep(t, set, missedUpdate, selectStock("token", int64(ourToken)))
 
 	setUncounted := func(tx *sql.Tx) error {
@@ -520,7 +520,7 @@ func stockColumnFits(fits bool) step {
 
 // lockStock returns the UPDATE that raises the row's token and returns its columns.
 func lockStock(token redlock.Token) step {
-	return step{statement: sqlStock.ReadStatement(), args: values{"k", token}, rows: []values{{"7"}}}
+	return step{statement: stockRead, args: values{"k", token}, rows: []values{{"7"}}}
 }
 
 // claimStock is like lockStock, but for a holder, which the UPDATE also compares and stores.
@@ -572,3 +572,5 @@ func TestGuardsRefuseAMissingContextOrMissingColumns(t *testing.T) {
 	assert.ErrorIs(t, guardErr, redlock.ErrInvalid)
 	assert.ErrorIs(t, setErr, redlock.ErrInvalid)
 }
+
+var stockRead, stockWrite = fence.StatementsFor(sqlStock)

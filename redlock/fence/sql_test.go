@@ -29,8 +29,10 @@ func TestStatementsTakeTheKeyThenTheTokenThenTheValues(t *testing.T) {
 			" AND CAST(COALESCE('16777217', token) AS BIGINT) = 16777217" // a REAL would round 2^24 + 1
 	)
 
-	assert.Equal(t, update+where+" RETURNING state, total", invoices.ReadStatement())
-	assert.Equal(t, update+", state = $3, total = $4"+where, invoices.WriteStatement())
+	read, write := fence.StatementsFor(invoices)
+
+	assert.Equal(t, update+where+" RETURNING state, total", read)
+	assert.Equal(t, update+", state = $3, total = $4"+where, write)
 }
 
 func TestSQLRefusesIncompleteSettings(t *testing.T) {
