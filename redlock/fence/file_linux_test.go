@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"syscall"
 	"testing"
 	"testing/iotest"
@@ -85,12 +86,37 @@ func TestHolderRenewsItsLink(t *testing.T) {
 	require.NoError(t, writing(file, 33)())
 	const link = ".report.fence/33.draft-holder"
 	require.NoError(t, exec.Command("touch", "-h", "-t", "200101010000", link).Run())
+	require.NoError(t, exec.Command("touch", "-t", "200101010000", link).Run())
 
 	require.NoError(t, reading(file, 33)())
 
-	info, err := os.Lstat(link)
-	require.NoError(t, err)
-	assert.Greater(t, info.ModTime().Year(), 2001)
+	for name, stat := range map[string]func(string) (fs.FileInfo, error){"the link": os.Lstat, "its target": os.Stat} {
+		info, err := stat(link)
+		require.NoError(t, err, name)
+		assert.Greater(t, info.ModTime().Year(), 2001, name)
+	}
+}
+
+func TestFileOpensACopyThatHasFollowedLinks(t *testing.T) {
+	for _, command := range []string{"cp -rL data copy", "mkdir copy && tar -chf all.tar -C data . && tar -xf all.tar -C copy"} {
+		t.Run(command, func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			require.NoError(t, os.Mkdir("data", 0o755))
+			require.NoError(t, writing(fence.NewFile("data/report"), 33)())
+
+			out, err := exec.Command("sh", "-c", command).CombinedOutput()
+
+			require.NoError(t, err, "%s", out)
+			restored := fence.NewFile("copy/report")
+			_, err = restored.Read(lockctx.WithHolder(t.Context(), 33, lockctx.NewHolder(33, "another")), 33)
+			assert.ErrorIs(t, err, fence.ErrStale, "another holder")
+			assert.NoError(t, writing(restored, 33)(), "the stored holder")
+			assert.NoError(t, writing(restored, 34)(), "the next holder")
+			stale, err := filepath.Glob("copy/.report.fence/33*")
+			require.NoError(t, err)
+			assert.Empty(t, stale)
+		})
+	}
 }
 
 // In a sticky folder such as /tmp, users cannot rename each other's files. Alice owns the report, and

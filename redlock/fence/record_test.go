@@ -122,7 +122,10 @@ func continueBoth(file *File, early, later *process, race takeover) error {
 	final, _ := os.ReadFile(file.path) // a missing file counts as empty
 	left, globErr := filepath.Glob(filepath.Join(filepath.Dir(file.path), ".data.fence", "*"))
 	// The earlier holder may have created its link late. The next accepted operation deletes it.
-	left = slices.DeleteFunc(left, func(path string) bool { return strings.HasSuffix(path, holderSuffix) })
+	left = slices.DeleteFunc(left, func(path string) bool {
+		name := filepath.Base(path)
+		return strings.HasSuffix(name, holderSuffix) || lockctx.IsHolderOf(name, 33) || lockctx.IsHolderOf(name, 34)
+	})
 	_, staleReadErr := race.caller(33).read(file)
 	err = errors.Join(err, later.err)
 	earlyWriteSucceeded := early.err == nil
@@ -346,7 +349,11 @@ func TestFileRemovesWhatAKilledWriterHasLeft(t *testing.T) {
 
 		assert.NoError(t, err, "killed at step %d", steps)
 		assert.Contains(t, []string{"old", "written by 33"}, text, "killed at step %d", steps)
-		want := []string{".", ".data.fence", ".data.fence/34.draft-holder", ".data.fence/token", ".data.fence/token/34", "data"}
+		target, err := os.Readlink(filepath.Join(folder, ".data.fence/34.draft-holder"))
+		require.NoError(t, err, "killed at step %d", steps)
+		want := []string{
+			".", ".data.fence", ".data.fence/" + target, ".data.fence/34.draft-holder", ".data.fence/token", ".data.fence/token/34", "data",
+		}
 		assert.Equal(t, want, pathsUnder(t, folder), "killed at step %d", steps)
 
 		killed.finish() // lets its goroutine exit

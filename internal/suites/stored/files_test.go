@@ -17,7 +17,12 @@ import (
 
 func TestFileOpensStoredFiles(t *testing.T) {
 	// The result of a read by otherHolder.
-	refusals := map[string]error{"579efc23-token-and-draft": nil, "a64b15ad-holder-link": fence.ErrStale}
+	refusals := map[string]error{
+		"579efc23-token-and-draft": nil,
+		"a64b15ad-holder-link":     fence.ErrStale,
+		"unreleased-holder-target": fence.ErrStale,
+		"unreleased-followed-link": fence.ErrStale,
+	}
 
 	onEachFixture(t, "files", refusals, func(t *testing.T, path string, refusal error) {
 		dir := t.TempDir()
