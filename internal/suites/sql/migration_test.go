@@ -101,6 +101,40 @@ func TestMigrationGivesUpBehindAnOpenTransaction(t *testing.T) {
 	}
 }
 
+func TestCreateStatementStallsNoGuardBehindABackup(t *testing.T) {
+	t.Parallel()
+	beginBackup := func(d tokenTable) *sql.Tx {
+		backup := d.begin(readOnly)
+		require.NoError(d, backup.QueryRow(`SELECT count(*) FROM lock_tokens`).Scan(new(int)))
+		return backup
+	}
+
+	t.Run("MariaDB", func(t *testing.T) {
+		d := openTokenTable(t, setup{driver: "mysql", dsn: mariaDSN(t)}, mysqlTokens)
+		beginBackup(d)
+
+		d.exec(d.tokens.CreateStatement())
+	})
+
+	t.Run("PostgreSQL", func(t *testing.T) {
+		d := openTokenTable(t, setup{driver: "postgres", dsn: postgresDSN(t)}, fence.PostgresTable("lock_tokens"))
+		d.exec(`ALTER TABLE lock_tokens DROP COLUMN holder`)
+		backup := beginBackup(d)
+
+		_, err := d.db.ExecContext(d.ctx, d.tokens.CreateStatement())
+
+		assert.ErrorContains(t, err, "a backup keeps the token table from being set up, so try again later (55P03)")
+
+		// A later attempt adds the column, and leaves the migration's own limit in place.
+		require.NoError(t, backup.Commit())
+		migration := d.begin(readWrite)
+		mustExec(t, migration, `SET LOCAL lock_timeout = '90s'`, d.tokens.CreateStatement(), `SELECT holder FROM lock_tokens`)
+		var limit string
+		require.NoError(t, migration.QueryRow(`SHOW lock_timeout`).Scan(&limit))
+		assert.Equal(t, "90s", limit)
+	})
+}
+
 func testMigration(d database, old *counter, migration string, increment func(database, redlock.Token) error) {
 	const rounds = 30
 	attempt := func() error {
