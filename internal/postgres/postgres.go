@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/netip"
 	"os"
 	"os/exec"
 	"os/user"
@@ -28,18 +29,20 @@ const (
 	owner      = "quorumlock" // database owner
 	systemUser = "postgres"   // used in place of root, since PostgreSQL refuses to run as root
 
-	port = 5432 // used only in the socket name
+	socketPort = 5432 // used only in the socket name
 
 	startTimeout = time.Minute
 	stopTimeout  = 10 * time.Second
 )
 
-// A Server is a PostgreSQL server that listens only on a Unix socket in a private folder. On Linux,
-// it does not outlive its parent process.
+// A Server is a PostgreSQL server that listens on a Unix socket in a private folder. On Linux, it
+// does not outlive its parent process.
 type Server struct {
 	process *child.Process
 	dir     string // folder containing the socket
 	fsync   bool
+	host    string // on which it also listens for TCP, or ""
+	port    uint16
 }
 
 // Programs returns the folder containing the PostgreSQL binaries, or an error if they cannot be run
@@ -108,12 +111,19 @@ func Start(ctx context.Context) (*Server, error) { return Open(ctx, "") }
 // enter the parent folder. If data is "", the database is discarded along with the server, and
 // fsync is disabled.
 func Open(ctx context.Context, data string) (*Server, error) {
-	dir, err := child.TempDir() // short enough for a socket path
-	if err != nil {
+	return open(ctx, &Server{port: socketPort, fsync: data != ""}, data)
+}
+
+// StartOnTCP is like [Start], but the server also listens on addr, to which its URL leads.
+func StartOnTCP(ctx context.Context, addr netip.AddrPort) (*Server, error) {
+	return open(ctx, &Server{host: addr.Addr().String(), port: addr.Port()}, "")
+}
+
+func open(ctx context.Context, s *Server, data string) (_ *Server, err error) {
+	if s.dir, err = child.TempDir(); err != nil { // short enough for a socket path
 		return nil, err
 	}
-	s := &Server{dir: dir, fsync: data != ""}
-	if err := s.start(ctx, cmp.Or(data, filepath.Join(dir, "data"))); err != nil {
+	if err := s.start(ctx, cmp.Or(data, filepath.Join(s.dir, "data"))); err != nil {
 		return nil, errors.Join(fmt.Errorf("start PostgreSQL: %w", err), s.Close())
 	}
 	return s, nil
@@ -216,14 +226,14 @@ func systemUserAttr(dir string) (*syscall.SysProcAttr, error) {
 
 // URL returns the data source name to use with the "postgres" driver for database/sql.
 func (s *Server) URL() string {
-	return fmt.Sprintf("host=%s user=%s port=%d dbname=postgres sslmode=disable", s.dir, owner, port)
+	return fmt.Sprintf("host=%s user=%s port=%d dbname=postgres sslmode=disable", cmp.Or(s.host, s.dir), owner, s.port)
 }
 
-// Config returns the same settings as URL. Unlike a URL, they cannot be overridden by environment
+// Config returns the settings for the socket. Unlike a URL, they cannot be overridden by environment
 // variables such as PGSERVICE, which would redirect the connection to one of the user's own
 // databases.
 func (s *Server) Config() pq.Config {
-	return pq.Config{Host: s.dir, Port: port, User: owner, Database: "postgres", SSLMode: pq.SSLModeDisable}
+	return pq.Config{Host: s.dir, Port: s.port, User: owner, Database: "postgres", SSLMode: pq.SSLModeDisable}
 }
 
 // run starts the server process and waits until it responds to a ping.
@@ -234,8 +244,8 @@ func (s *Server) run(ctx context.Context, programs, data string, attr *syscall.S
 	}
 	db := sql.OpenDB(connector)
 	defer db.Close()
-	cmd := exec.Command(filepath.Join(programs, "postgres"), "-D", data, "-k", s.dir, "-p", strconv.Itoa(port),
-		"-c", "listen_addresses=", "-c", "fsync="+strconv.FormatBool(s.fsync))
+	cmd := exec.Command(filepath.Join(programs, "postgres"), "-D", data, "-k", s.dir, "-p", strconv.Itoa(int(s.port)),
+		"-c", "listen_addresses="+s.host, "-c", "fsync="+strconv.FormatBool(s.fsync))
 	cmd.Dir, cmd.SysProcAttr = s.dir, attr
 	var log child.Tail
 	cmd.Stdout, cmd.Stderr = &log, &log
