@@ -152,9 +152,9 @@ func (s *statement) request(ctx context.Context, st *step, args []driver.NamedVa
 		}
 		return result, err
 	}
-	// Transact's savepoint is not a step, because a fault there has the same effect as at the next
+	// Transact's bookkeeping is not a step, because a fault there has the same effect as at the next
 	// statement or the commit.
-	if strings.Contains(s.query, lockctx.Savepoint) {
+	if strings.Contains(s.query, lockctx.Bookkeeping) {
 		return s.conn.useIfOwned(func() error {
 			_, err := run(s.conn.process.detach(ctx))
 			return err

@@ -2,6 +2,7 @@ package sql_test
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -135,33 +136,52 @@ func TestCreateStatementStallsNoGuardBehindABackup(t *testing.T) {
 	})
 }
 
+// Each increment reads in a transaction that fails, so its token must outlast a rollback in both releases.
+func TestMixedFleetSharesATokenTable(t *testing.T) {
+	t.Parallel()
+	source, err := filepath.Abs("testdata/lastcounter/main.go")
+	require.NoError(t, err)
+	program := filepath.Join(stored.BuildRelease(t, stored.LastRelease, "internal/suites/sql", source), "main")
+	d := openTokenTable(t, setup{driver: "postgres", dsn: postgresDSN(t)}, fence.PostgresTable("lock_tokens"))
+
+	runBeside(d.database, startCounter(d.database, program, "table"), incrementThroughTable)
+}
+
+// rounds is the number of increments in each phase of a test with two releases.
+const rounds = 30
+
+// attempt increments the total with a new token, which is odd, because the old program's are even.
+func attempt(d database, increment func(database, redlock.Token) error) error {
+	token := time.Now().UnixMicro() | 1
+	return increment(d.asHolder("new", token), token)
+}
+
 func testMigration(d database, old *counter, migration string, increment func(database, redlock.Token) error) {
-	const rounds = 30
-	attempt := func() error {
-		token := time.Now().UnixMicro() | 1 // the old program's tokens are even
-		return increment(d.asHolder("new", token), token)
-	}
 	old.await(d, rounds)
 
 	// The new release fails until the operator has run the changelog's statement, which its error repeats.
-	require.Equal(d, migration, d.migrationIn(attempt()))
+	require.Equal(d, migration, d.migrationIn(attempt(d, increment)))
 	old.await(d, rounds)
-	require.Equal(d, migration, d.migrationIn(attempt()))
+	require.Equal(d, migration, d.migrationIn(attempt(d, increment)))
 	d.exec(migration)
 	old.await(d, rounds)
 
-	// Both releases run.
+	runBeside(d, old, increment)
+}
+
+// runBeside increments the total while the old program does, and checks that no increment is lost.
+func runBeside(d database, old *counter, increment func(database, redlock.Token) error) {
 	var increments int64
 	for goal := old.increments.Load() + rounds; increments < rounds || old.increments.Load() < goal; {
 		old.requireRunning(d)
-		if err := attempt(); !errors.Is(err, fence.ErrStale) {
+		if err := attempt(d, increment); !errors.Is(err, fence.ErrStale) {
 			require.NoError(d, err)
 			increments++
 		}
 		time.Sleep(time.Millisecond) // SQLite has no queue, so a tight loop could starve the old program
 	}
 
-	// After a rollback, the old program runs alone on the migrated table.
+	// After a rollback, the old program runs alone on the table.
 	old.await(d, rounds)
 	require.NoError(d, old.stop(), "the old program: %s", &old.log)
 
@@ -180,7 +200,8 @@ func incrementThroughRow(d database, token redlock.Token) error {
 	return invoices.Set(d.ctx, d.db, invoice1, token, state, total+1)
 }
 
-// incrementThroughTable uses the token table that the old program has created.
+// incrementThroughTable uses the token table that the old program has created. Its first transaction
+// fails on purpose.
 func incrementThroughTable(d database, token redlock.Token) error {
 	tokens := map[string]func(string) fence.Table{
 		"postgres": fence.PostgresTable, "mysql": fence.MySQLTable, "sqlite3": fence.SQLiteTable,
@@ -188,9 +209,9 @@ func incrementThroughTable(d database, token redlock.Token) error {
 	ctx := fence.WithLock(d.ctx, "invoice", 0, token)
 	var total int
 	err := tokens.Transact(ctx, d.db, func(ctx context.Context, tx *sql.Tx) error {
-		return tx.QueryRowContext(ctx, `SELECT total FROM invoice WHERE id = 1`).Scan(&total)
+		return cmp.Or(tx.QueryRowContext(ctx, `SELECT total FROM invoice WHERE id = 1`).Scan(&total), sql.ErrNoRows)
 	})
-	if err != nil {
+	if !errors.Is(err, sql.ErrNoRows) {
 		return err
 	}
 	return tokens.Transact(ctx, d.db, func(ctx context.Context, tx *sql.Tx) error {

@@ -80,7 +80,7 @@ var planChecks = map[string][]string{
 		"lock redlock-slots, fault lost-memory-and-clock, no guard, workload stock",
 	},
 	// The masters show no sign of these losses, so the delay after a loss must not hide the breaks.
-	"d6d566e3-data-loss.txt":       {"LOST UPDATE", "LOST UPDATE"},
+	"d6d566e3-data-loss.txt":     {"LOST UPDATE", "LOST UPDATE"},
 	"7710b45c-reported-loss.txt": {"restarts empty, without an append-only file", "evicts every key"},
 	"42a67647-bare.txt":          {"lock redlock-one, fault bare-token, guard reads+writes, workload counter"},
 }

@@ -96,8 +96,8 @@ var keyChecks = map[string]func(k keys){
 	"5748f164-turn.txt": func(k keys) {
 		k.assertHeld("report:turn", holder{owner: "billing", token: storedToken})
 	},
-	"87d74040-period-mark.txt": checkPeriodMark,
-	"e4aef7ed-guarded-hash.txt":  checkGuardedHash,
+	"87d74040-period-mark.txt":  checkPeriodMark,
+	"e4aef7ed-guarded-hash.txt": checkGuardedHash,
 	"03cc5b51-guarded-hash-with-holder.txt": func(k keys) {
 		resource := fence.NewRedis(k.all[0].Client(), "resource")
 		require.ErrorIs(k, resource.Set(as(k.ctx, otherHolder), storedToken, "stale"), fence.ErrStale)

@@ -1,0 +1,117 @@
+package fence
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/quorumlock/quorumlock/internal/lockctx"
+)
+
+// A postgresProtocol does without a savepoint, whose rows would have another xmin than the
+// transaction, and so mislead triggers.
+//
+// Instead, it commits the token of an outer lock before the work begins, unless an earlier transaction
+// has. No earlier holder can write after that, whatever becomes of the work. The tokens of Do's own
+// locks may be rolled back with the work, because nothing follows under those locks.
+type postgresProtocol struct {
+	table Table
+	life  time.Duration // within which one of the locks expires
+
+	secondTry bool  // the first transaction has committed the tokens
+	start     int64 // of the guarded transaction; see transactionStart
+}
+
+// transactionStart identifies a transaction on its connection. It is a number, because the text of a
+// time depends on settings that the work may change.
+const transactionStart = "CAST(EXTRACT(EPOCH FROM CURRENT_TIMESTAMP) * 1000000 AS BIGINT)"
+
+// wasCommitted is true if a row of the upsert t had its token and holder before. A subquery does not
+// see the changes of its own statement. At SERIALIZABLE it reads nothing, because a read would make the
+// transactions of unrelated locks conflict.
+const wasCommitted = "current_setting('transaction_isolation') <> 'serializable' AND EXISTS (SELECT FROM %s AS prior" +
+	" WHERE prior.name = t.name AND prior.token = t.token AND prior.holder IS NOT DISTINCT FROM t.holder)"
+
+// setTimeouts makes the server end this transaction if its client is gone for the time in the given
+// argument: between statements, during one, or while it is sent a large result. A shorter timeout of
+// the session wins, and so does any tcp_user_timeout, a setting that only servers on Linux have.
+const setTimeouts = "(SELECT concat(" +
+	"CASE WHEN CAST(current_setting('idle_in_transaction_session_timeout') AS INTERVAL) NOT BETWEEN '1ms' AND CAST(span AS INTERVAL)" +
+	" THEN set_config('idle_in_transaction_session_timeout', span, true) END, " +
+	"CASE WHEN CAST(current_setting('statement_timeout') AS INTERVAL) NOT BETWEEN '1ms' AND CAST(span AS INTERVAL)" +
+	" THEN set_config('statement_timeout', span, true) END, " +
+	"CASE WHEN current_setting('tcp_user_timeout', true) = '0' AND version() LIKE '%%linux%%'" +
+	" THEN set_config('tcp_user_timeout', span, true) END" +
+	") = '' FROM (SELECT CAST($%d AS TEXT) AS span) AS timeout)"
+
+// beforeWork adds its own columns to the guard's statement, so that they cost no round trip.
+func (p *postgresProtocol) beforeWork(ctx context.Context, tx transaction, wait rowWait) (ready bool, err error) {
+	timeout, isBounded := p.timeout(ctx)
+	ready = true
+	upsert := func(run query, table string, rows []lockRow) (stored []storedRow, err error) {
+		args := arguments(rows)
+		committed, timeouts := "true", "true"
+		if !p.secondTry && slices.ContainsFunc(rows, func(row lockRow) bool { return !row.own }) {
+			committed = fmt.Sprintf(wasCommitted, table)
+		}
+		if isBounded {
+			args = append(args, timeout)
+			timeouts = fmt.Sprintf(setTimeouts, len(args))
+		}
+		statement := postgresUpsert(table, len(rows)) + ", " + transactionStart + ", " + committed + ", " + timeouts
+		err = run(statement, args, func(scan func(...any) error) error {
+			var row storedRow
+			var isCommitted bool
+			err := scan(&row.name, &row.token, &row.holder, &p.start, &isCommitted, new(any))
+			stored = append(stored, row)
+			ready = ready && (isCommitted || isOwn(rows, row.name))
+			return err
+		})
+		return stored, err
+	}
+	err = p.table.store(ctx, wait, tx.query(ctx), inBatches(upsert))
+	p.secondTry = true
+	return ready, err
+}
+
+// timeout returns the time after which the transaction can no longer commit, as the value of a setting.
+// Without such a bound, the server cannot tell a paused holder from one with long work.
+func (p *postgresProtocol) timeout(ctx context.Context) (_ string, isBounded bool) {
+	const (
+		margin  = time.Second // lets a running process roll back, and keep its connection
+		longest = math.MaxInt32*time.Millisecond - margin
+	)
+	limit := p.life
+	if deadline, ok := ctx.Deadline(); ok {
+		limit = min(limit, max(time.Until(deadline), 0))
+	}
+	if limit > longest {
+		return "", false
+	}
+	return fmt.Sprint((limit + margin).Milliseconds(), "ms"), true
+}
+
+// afterWork checks that the guarded transaction is still open and has not failed. It also does so
+// after an error, because work that has sent COMMIT cannot be rolled back.
+func (p *postgresProtocol) afterWork(ctx context.Context, tx transaction, workErr error) error {
+	var start int64
+	err := tx.query(ctx)("SELECT "+transactionStart+" AS "+lockctx.Bookkeeping, nil,
+		func(scan func(...any) error) error { return scan(&start) })
+	if err == nil && start != p.start {
+		err = errOtherTransaction
+	}
+	if err == nil {
+		return workErr
+	}
+
+	switch reason := explainEnd(ctx, tx, err); {
+	case workErr == nil:
+		return failedBecause(reason)
+	case errors.Is(reason, ErrMaybeCommitted):
+		return fmt.Errorf("%w; %w", workErr, failedBecause(reason))
+	}
+	return withContextError(ctx, workErr) // the check has failed for the same reason as the work
+}
