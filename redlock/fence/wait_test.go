@@ -134,7 +134,7 @@ func TestGuardNamesWithoutLocksBehindASibling(t *testing.T) {
 
 		_, err = c.guard()
 
-		c.assertBlamesSiblings(err)
+		assert.Regexp(c, "WithoutLocks; or else .* end its database session", err, "the sibling may have ended unseen")
 	})
 
 	onOneRow(t, "in Transact", func(c waitCase) {
