@@ -2,6 +2,7 @@ package fence
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"math"
@@ -22,12 +23,8 @@ type postgresProtocol struct {
 	life  time.Duration // within which one of the locks expires
 
 	secondTry bool  // the first transaction has committed the tokens
-	start     int64 // of the guarded transaction; see transactionStart
+	id        int64 // of the guarded transaction
 }
-
-// transactionStart identifies a transaction on its connection. It is a number, because the text of a
-// time depends on settings that the work may change.
-const transactionStart = "CAST(EXTRACT(EPOCH FROM CURRENT_TIMESTAMP) * 1000000 AS BIGINT)"
 
 // wasCommitted is true if a row of the upsert t had its token and holder before. A subquery does not
 // see the changes of its own statement. At SERIALIZABLE it reads nothing, because a read would make the
@@ -61,11 +58,11 @@ func (p *postgresProtocol) beforeWork(ctx context.Context, tx transaction, wait 
 			args = append(args, timeout)
 			timeouts = fmt.Sprintf(setTimeouts, len(args))
 		}
-		statement := postgresUpsert(table, len(rows)) + ", " + transactionStart + ", " + committed + ", " + timeouts
+		statement := postgresUpsert(table, len(rows)) + ", txid_current(), " + committed + ", " + timeouts
 		err = run(statement, args, func(scan func(...any) error) error {
 			var row storedRow
 			var isCommitted bool
-			err := scan(&row.name, &row.token, &row.holder, &p.start, &isCommitted, new(any))
+			err := scan(&row.name, &row.token, &row.holder, &p.id, &isCommitted, new(any))
 			stored = append(stored, row)
 			ready = ready && (isCommitted || isOwn(rows, row.name))
 			return err
@@ -97,12 +94,7 @@ func (p *postgresProtocol) timeout(ctx context.Context) (_ string, isBounded boo
 // afterWork checks that the guarded transaction is still open and has not failed. It also does so
 // after an error, because work that has sent COMMIT cannot be rolled back.
 func (p *postgresProtocol) afterWork(ctx context.Context, tx transaction, workErr error) error {
-	var start int64
-	err := tx.query(ctx)("SELECT "+transactionStart+" AS "+lockctx.Bookkeeping, nil,
-		func(scan func(...any) error) error { return scan(&start) })
-	if err == nil && start != p.start {
-		err = errOtherTransaction
-	}
+	err := p.check(tx.query(ctx))
 	if err == nil {
 		return workErr
 	}
@@ -114,4 +106,26 @@ func (p *postgresProtocol) afterWork(ctx context.Context, tx transaction, workEr
 		return fmt.Errorf("%w; %w", workErr, failedBecause(reason))
 	}
 	return withContextError(ctx, workErr) // the check has failed for the same reason as the work
+}
+
+// check returns nil if run is in the guarded transaction, and that transaction has not failed.
+func (p *postgresProtocol) check(run query) error {
+	var id sql.NullInt64
+	err := run("SELECT txid_current_if_assigned() AS "+lockctx.Bookkeeping, nil,
+		func(scan func(...any) error) error { return scan(&id) })
+	if err == nil && id.Int64 != p.id || sqlState(err) == inFailedTransaction && p.hasCommitted(run) {
+		return errOtherTransaction
+	}
+	return err
+}
+
+// hasCommitted reports whether the guarded transaction had committed before another one failed on its
+// connection, as when the work calls a helper that sends BEGIN and COMMIT.
+func (p *postgresProtocol) hasCommitted(run query) (committed bool) {
+	// A failed transaction answers no query. The driver still expects to roll one back, so begin another.
+	if run("ROLLBACK AND CHAIN /* "+lockctx.Bookkeeping+" */", nil, nil) == nil {
+		run("SELECT txid_status($1) = 'committed' AS "+lockctx.Bookkeeping, []any{p.id},
+			func(scan func(...any) error) error { return scan(&committed) })
+	}
+	return committed
 }

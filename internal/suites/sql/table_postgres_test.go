@@ -106,6 +106,8 @@ func testTellsWhetherItCommitted(c postgresClient) {
 		{statement: `ROLLBACK`, afterNil: unknown, afterError: unknown},
 		{statement: `COMMIT`, afterNil: unknown, afterError: unknown},
 		{statement: `COMMIT AND CHAIN`, afterNil: unknown, afterError: unknown},
+		{statement: `COMMIT; BEGIN; SELECT 1/0`, afterNil: unknown, afterError: unknown},
+		{statement: `SAVEPOINT own; SELECT 1/0`, afterNil: rolledBack, afterError: rolledBack},
 		{statement: callCommit, afterNil: unknown, afterError: unknown},
 	} {
 		for result, want := range map[error]string{nil: tt.afterNil, failure: tt.afterError} {
