@@ -146,6 +146,22 @@ func TestGuardNamesWithoutLocksBehindASibling(t *testing.T) {
 	})
 }
 
+func TestTransactNamesACauseAfterATimeoutOfTheServer(t *testing.T) {
+	for _, timeout := range []error{
+		stateError("55P03"), stateError("57014"), errors.New("database is locked"),
+		errors.New("Error 1205 (HY000): Lock wait timeout exceeded"), errors.New("Error 1969 (70100): Query execution was interrupted"),
+	} {
+		onRecordingDB(t, timeout.Error(), func(t *testing.T, db *recordingDB) {
+			db.during["guard"] = func() error {
+				time.Sleep(time.Second)
+				return timeout
+			}
+
+			assert.ErrorContains(t, db.transactExpecting("begin guard rollback"), "the call was waiting for the database")
+		})
+	}
+}
+
 func TestDoBlamesAPausedHolderIfNoSiblingIsOpen(t *testing.T) {
 	onOneRow(t, "after a transaction of the job", func(c waitCase) {
 		require.NoError(c, lockTokens.Transact(c.job, c.db, noWork))
