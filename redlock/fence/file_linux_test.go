@@ -97,6 +97,18 @@ func TestHolderRenewsItsLink(t *testing.T) {
 	}
 }
 
+func TestHolderRestoresTheTargetOfItsLink(t *testing.T) {
+	t.Chdir(t.TempDir())
+	file := fence.NewFile("report")
+	require.NoError(t, writing(file, 33)())
+	target, err := filepath.EvalSymlinks(".report.fence/33.draft-holder")
+	require.NoError(t, errors.Join(err, os.Remove(target)))
+
+	require.NoError(t, reading(file, 33)())
+
+	assert.FileExists(t, target)
+}
+
 func TestFileOpensACopyThatHasFollowedLinks(t *testing.T) {
 	for _, command := range []string{"cp -rL data copy", "mkdir copy && tar -chf all.tar -C data . && tar -xf all.tar -C copy"} {
 		t.Run(command, func(t *testing.T) {
