@@ -37,10 +37,14 @@ func TestFullReleaseIsSentAfterEveryRepair(t *testing.T) { releaseDuringRepairs(
 func TestFullAcquireExcludesOthersWithTheRejoinDelay(t *testing.T) {
 	const restarts = 60
 
-	held := holdWhileMastersRestart(t, restarts, nil, redlock.WithRejoinDelay(time.Second))
+	for name, opts := range map[string][]redlock.Option{"the default": nil, "explicit": {redlock.WithRejoinDelay(time.Second)}} {
+		t.Run(name, func(t *testing.T) {
+			held := holdWhileMastersRestart(t, restarts, nil, opts...)
 
-	assert.Empty(t, describeOverlap(held))
-	assert.GreaterOrEqual(t, len(held), restarts/10, "grants during %d restarts", restarts)
+			assert.Empty(t, describeOverlap(held))
+			assert.GreaterOrEqual(t, len(held), restarts/10, "grants during %d restarts", restarts)
+		})
+	}
 }
 
 // This is the control for the test above: it shows that the restarts can break mutual exclusion.
@@ -48,7 +52,7 @@ func TestFullAcquireAdmitsASecondHolderWithoutTheRejoinDelay(t *testing.T) {
 	const maxRestarts = 600
 	foundOverlap := func(held []holding) bool { return describeOverlap(held) != "" }
 
-	held := holdWhileMastersRestart(t, maxRestarts, foundOverlap)
+	held := holdWhileMastersRestart(t, maxRestarts, foundOverlap, redlock.WithRejoinDelay(0))
 
 	assert.NotEmpty(t, describeOverlap(held), "none of %d grants overlap, so the restarts prove nothing", len(held))
 }

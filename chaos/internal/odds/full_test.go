@@ -57,7 +57,7 @@ func TestFullStrataMatchRunsAtRandomMoments(t *testing.T) {
 		},
 		{
 			name:     "shortened jobs",
-			settings: "lease=2s,work=20s,rate=1/min",
+			settings: "lease=8s,work=80s,rate=15/h", // a lease at which waiters notice a clock jump
 			row:      MastersRow(1),
 			fault:    ClockJump,
 			runs:     1500,

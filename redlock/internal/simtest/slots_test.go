@@ -200,7 +200,7 @@ func (s *situation) freeSlotsTogether(slots int) {
 func TestBusyClientLeavesASlotToAnother(t *testing.T) {
 	const slots = 8
 	onThreeToSixMasters(t, seeds(1), func(s *situation) {
-		busy := s.nearClient(redlock.WithMinHold(random.OneOf(s, 0, jobTime)))
+		busy := s.nearClient(redlock.WithMinHold(random.OneOf(s, 0, jobTime)), redlock.WithMaxWait(redlock.NoLimit))
 		other := s.clientWithin(random.OneOf(s, 2*ms, 20*ms))
 		w := workload{situation: s}
 		for range 3 * slots {
