@@ -31,6 +31,9 @@ func TestCutQuorumAcceptsTheSameFormsAsAMasterList(t *testing.T) {
 		"[quorum=2, a:1]",
 		"[a:1, quorum=2]",
 		`export REDLOCK_MASTERS="quorum=2,a:1"`,
+		"REDLOCK_MASTERS='quorum=2,\na:1'",
+		"REDLOCK_MASTERS='[\"quorum=2\", \"a:1\"]'",
+		"masters:\n- a:1\nquorum: 2",
 		"REDLOCK_MASTERS=quorum=2,a:1 REDLOCK_QUORUM=2",
 		// Quorums in comments do not count.
 		"# quorum=3\nquorum=2\na:1 # quorum=4",
