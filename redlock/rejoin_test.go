@@ -14,6 +14,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/fake"
 	"github.com/quorumlock/quorumlock/internal/masters"
 	"github.com/quorumlock/quorumlock/internal/masters/embedded"
+	"github.com/quorumlock/quorumlock/internal/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/rejoin"
 	"github.com/quorumlock/quorumlock/internal/testenv/goredis"
 	"github.com/quorumlock/quorumlock/internal/transport"
@@ -61,6 +62,21 @@ func TestAcquireIsRefusedAfterOneRedisRestarts(t *testing.T) {
 
 		c.restartFirst()
 
+		requireDelay(t, client, rejoin.Restarted)
+	})
+}
+
+// The server then reports a negative uptime.
+func TestAcquireIsRefusedIfTheClockStepsBackAfterTheRestart(t *testing.T) {
+	masterstest.NeedClock(t, masters.Process)
+	onOneServer(t, masters.NoPersistence, func(t *testing.T, c *cluster, newClient func() *redlock.Client) {
+		client := newClient()
+		mustAcquire(t, client, "held")
+		c.restartFirst()
+
+		_, err := c.masters[0].StepClock(bounded(t), -time.Hour)
+
+		require.NoError(t, err)
 		requireDelay(t, client, rejoin.Restarted)
 	})
 }

@@ -46,11 +46,11 @@ type Report struct {
 // behind its master, even if it does not call itself a cluster node.
 func Parse(text string, sharded bool) Report {
 	in := info(text)
-	uptime, err := strconv.ParseUint(in.field("uptime_in_seconds"), 10, 31)
+	uptime, err := strconv.ParseInt(in.field("uptime_in_seconds"), 10, 32) // negative if the clock was set back
 	policy, limit := in.field("maxmemory_policy"), in.number("maxmemory")
 	r := Report{
 		RunID:      in.field("run_id"),
-		Uptime:     time.Duration(uptime) * time.Second,
+		Uptime:     time.Duration(max(uptime, 0)) * time.Second,
 		HasUptime:  err == nil,
 		Volatile:   in.field("aof_enabled") == "0" || in.enabledAppendOnlyLater(),
 		Loaded:     in.number("rdb_last_load_keys_loaded") > 0 || in.number("rdb_last_load_keys_expired") > 0,

@@ -92,7 +92,7 @@ func (r *Round) reviewed() (b vote.Ballot, changed bool) {
 		return b, false
 	}
 	for _, young := range r.doubts.votes {
-		delay := r.voters.History.Review(young.master, young.report, r.rules.TTL)
+		delay := r.voters.History.Review(young.master, young.report, r.Start.Boot, r.rules.TTL)
 		if delay.Left > 0 {
 			b, changed = b.WithDelay(young.master, delay), true
 		}
