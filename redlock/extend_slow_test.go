@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"runtime"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -200,6 +202,27 @@ func TestAutoExtendKeepsMoreLocksThanItsThrottleAdmitsIfMastersAreSlow(t *testin
 		for _, l := range locks {
 			require.NoError(t, l.Err())
 		}
+	})
+}
+
+// A slow round needs a new connection, which takes most of the lease's rest at this round trip. So no
+// extension has the time to wait until two waves of others have timed out.
+func TestAutoExtendStartsAllWaitingExtensionsOnceTheFirstHaveTimedOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const n, timeout = 3 * transport.MaxInFlight, 500 * time.Millisecond
+		var started sync.Map
+		client, delayReplies := clientWithDelay(t, 1, redlock.WithAutoExtend(redlock.NoLimit), redlock.WithMasterTimeout(timeout),
+			redlock.WithTrace(&redlock.Trace{RoundStarted: func(_ redlock.Op, name string) { started.Store(name, true) }}))
+		for i := range n {
+			mustTryAcquire(t, t.Context(), client, fmt.Sprint(i))
+		}
+		started.Clear()
+
+		delayReplies(clock.Forever)
+		time.Sleep(redlock.DefaultTTL/3 + timeout + timeout/2)
+
+		locks := len(maps.Collect(started.Range))
+		assert.Equal(t, n, locks, "locks whose extension has started")
 	})
 }
 

@@ -23,14 +23,15 @@ type Task struct {
 	// Run must call [Throttle.Done] exactly once.
 	Run func()
 
-	// Deadline is a boot time, by which waiting tasks are ordered. From then on, the first of them starts
-	// regardless of the limit if no task has succeeded for the last Stall.
+	// Deadline is a boot time, by which waiting tasks are ordered. If no task has succeeded for the last
+	// Stall, the first of them starts regardless of the limit: at its Deadline, or as soon as a task fails.
 	Deadline, Stall time.Duration
 }
 
 // A Throttle runs a limited number of tasks at a time. It is safe for concurrent use.
 type Throttle struct {
 	clock clock.Clock
+	limit int
 
 	// mu guards the fields below.
 	mu checked.Mutex
@@ -40,8 +41,8 @@ type Throttle struct {
 
 	waiting byDeadline
 
-	// lastSuccess is the boot time at which a task last succeeded.
-	lastSuccess time.Duration
+	// lastProgress is the boot time at which a task last succeeded, or the throttle was last idle.
+	lastProgress time.Duration
 
 	// stallTimer calls startOverdue. It is set while any task waits.
 	stallTimer timer.Timer
@@ -49,13 +50,16 @@ type Throttle struct {
 
 // New returns a throttle for limit tasks. It starts a waiting task with c's AfterFunc.
 func New(c clock.Clock, limit int) *Throttle {
-	return &Throttle{clock: c, free: limit, lastSuccess: c.Now().Boot}
+	return &Throttle{clock: c, limit: limit, free: limit}
 }
 
 // Start runs the task, unless the limit is reached. In that case it returns at once, and the task runs
 // later in a goroutine of its own.
 func (t *Throttle) Start(task Task) {
 	t.mu.Lock()
+	if t.free == t.limit {
+		t.lastProgress = t.clock.Now().Boot
+	}
 	if t.free > 0 {
 		t.free--
 		t.mu.Unlock()
@@ -76,9 +80,13 @@ func (t *Throttle) Done(succeeded bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if succeeded {
-		t.lastSuccess = now
+		t.lastProgress = now
 	}
 	if t.free++; t.free > 0 && len(t.waiting) > 0 {
+		t.startFirst()
+	}
+	// If each wave of tasks waited for the previous one to time out, the last would run out of lease.
+	for !succeeded && len(t.waiting) > 0 && now-t.lastProgress >= t.waiting[0].Stall {
 		t.startFirst()
 	}
 }
@@ -114,7 +122,7 @@ func (t *Throttle) setStallTimer() {
 // untilOverdue returns how much longer the first task waits if no task succeeds. t.mu must be held.
 func (t *Throttle) untilOverdue() time.Duration {
 	first := t.waiting[0]
-	return max(first.Deadline, t.lastSuccess+first.Stall) - t.clock.Now().Boot
+	return max(first.Deadline, t.lastProgress+first.Stall) - t.clock.Now().Boot
 }
 
 // byDeadline implements [heap.Interface].

@@ -1,6 +1,7 @@
 package throttle_test
 
 import (
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -66,6 +67,35 @@ func TestLimitGivesWayOnlyAfterTheDeadlineAndAStall(t *testing.T) {
 				}
 
 				assert.Equal(t, test.want, <-started)
+			})
+		})
+	}
+}
+
+func TestFailureStartsTheTasksThatHaveSeenNoSuccessForTheirStall(t *testing.T) {
+	tests := map[string]struct {
+		failsAfter time.Duration
+		want       int64
+	}{
+		"before the stall": {failsAfter: time.Second - 1, want: 1}, // in the turn of the failed task
+		"after the stall":  {failsAfter: time.Second, want: 3},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				th := throttle.New(clock.Runtime(), 1)
+				time.Sleep(time.Minute) // an idle time is not a stall
+				th.Start(throttle.Task{Run: func() {}})
+				var started atomic.Int64
+				for range 3 {
+					th.Start(throttle.Task{Run: func() { started.Add(1) }, Deadline: time.Hour, Stall: time.Second})
+				}
+
+				time.Sleep(test.failsAfter)
+				th.Done(false)
+
+				synctest.Wait()
+				assert.Equal(t, test.want, started.Load())
 			})
 		})
 	}
