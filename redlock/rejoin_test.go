@@ -99,8 +99,31 @@ func TestAcquireIsRefusedIfTheFileIsEnabledAfterTheRestart(t *testing.T) {
 	c.restartFirst()
 
 	c.run("CONFIG SET appendonly yes")
+	c.awaitRewrite()
 
-	requireDelay(t, client, rejoin.Restarted)
+	requireDelay(t, client, rejoin.Rewritten)
+}
+
+func TestAcquireWaitsAtMostAMinuteForAMasterThatRewritesItsFileAfterARestart(t *testing.T) {
+	c := startCluster(t, masters.Process, 1, masters.AOFAlways)
+	client := c.connect() // its TTL is much longer
+	c.restartFirst()
+	c.run("BGREWRITEAOF")
+	c.awaitRewrite()
+
+	_, err := client.TryAcquire(bounded(t), "lock")
+
+	var delay *redlock.RejoinError
+	require.ErrorAs(t, err, &delay)
+	assert.LessOrEqual(t, delay.Left, time.Minute)
+	assert.ErrorContains(t, delay, "may have restarted without an append-only file")
+}
+
+// awaitRewrite waits until the first master has rewritten its append-only file.
+func (c *cluster) awaitRewrite() {
+	eventually(c.t, "the file is rewritten", func() bool {
+		return c.direct[0].InfoMap(bounded(c.t), "persistence").Item("Persistence", "aof_last_rewrite_time_sec") != "-1"
+	})
 }
 
 func TestAcquireSucceedsAfterARestartIfInfoIsRefused(t *testing.T) {

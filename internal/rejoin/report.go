@@ -21,8 +21,12 @@ type Report struct {
 	Uptime    time.Duration
 	HasUptime bool
 
-	// Volatile is true if the server has started without an append-only file.
+	// Volatile is true if the server has no append-only file.
 	Volatile bool
+
+	// Rewritten is true if the server has rewritten its append-only file for no visible reason, so that
+	// it may have started without one.
+	Rewritten bool
 
 	// Loaded is true if the server has loaded keys from a snapshot, which proves an earlier run.
 	Loaded bool
@@ -52,7 +56,8 @@ func Parse(text string, sharded bool) Report {
 		RunID:      in.field("run_id"),
 		Uptime:     time.Duration(max(uptime, 0)) * time.Second,
 		HasUptime:  err == nil,
-		Volatile:   in.field("aof_enabled") == "0" || in.enabledAppendOnlyLater(),
+		Volatile:   in.field("aof_enabled") == "0",
+		Rewritten:  in.enabledAppendOnlyLater(),
 		Loaded:     in.number("rdb_last_load_keys_loaded") > 0 || in.number("rdb_last_load_keys_expired") > 0,
 		MayEvict:   policy != "" && policy != "noeviction",
 		NearlyFull: limit > 0 && in.number("used_memory") >= limit/10*9,
@@ -70,7 +75,8 @@ type info string
 // enabledAppendOnlyLater reports whether the server seems to have got its append-only file from
 // CONFIG SET, which does not bring back the locks lost in the restart. That command rewrites the
 // file. The two other common reasons for a rewrite are a replica's first sync, and growth, which by
-// default takes at least 32 MB of writes.
+// default takes at least 32 MB of writes. But those writes may have come before a clean restart, and
+// BGREWRITEAOF looks the same too, so this is only a guess; see [rewriteDoubt].
 func (in info) enabledAppendOnlyLater() bool {
 	const leastGrowth = 32 << 20
 	lastRewrite := in.field("aof_last_rewrite_time_sec")
