@@ -14,11 +14,12 @@ func (s *Script) PowerLoss(master string) {
 	s.watchingKey(master, began(FaultDataLoss, "power-loss"), "loses power and restarts", BackendMaster.PowerLoss)
 }
 
-// RestartOnEmptyDisk is like [Script.Restart], but the master loses its data even if it has an
-// append-only file, as when its volume is replaced. Its clients then see no sign of the loss.
-func (s *Script) RestartOnEmptyDisk(master string) {
+// RestoreOldBackup is like [Script.Restart], but the master loses its data even if it has an
+// append-only file, as when it is restored from a backup that is older than every key. It loads a
+// file, so its clients see no sign of the loss.
+func (s *Script) RestoreOldBackup(master string) {
 	s.down[master] = true
-	const what = "is killed and loses its disk"
+	const what = "is killed and restored from an old backup"
 	s.onMaster(master, began(FaultKill, "kill"), what, func(m BackendMaster) (string, error) {
 		proof, err := m.Flush()
 		if err == nil {

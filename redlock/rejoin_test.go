@@ -3,6 +3,8 @@ package redlock_test
 import (
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -66,6 +68,26 @@ func TestAcquireIsRefusedAfterOneRedisRestarts(t *testing.T) {
 	})
 }
 
+// A container without a volume gets an empty folder with each restart.
+func TestAcquireIsRefusedAfterARestartWithoutTheDataFolder(t *testing.T) {
+	onOneServer(t, masters.AOFAlways, func(t *testing.T, c *cluster, newClient func() *redlock.Client) {
+		client := newClient()
+		mustAcquire(t, client, "held")
+		folder := c.direct[0].ConfigGet(bounded(t), "dir").Val()["dir"]
+		require.DirExists(t, folder)
+
+		c.kill(0)
+		for _, name := range []string{"appendonlydir", "appendonly.aof"} { // of Redis 7, and of 6.2
+			require.NoError(t, os.RemoveAll(filepath.Join(folder, name)))
+		}
+		c.restart(0)
+		defer c.kill(0) // keeps it out of the pool
+
+		requireDelay(t, client, rejoin.FoundNoFile)
+		mustTryAcquire(t, bounded(t), newClient(), "free") // to a new client, it is a new server
+	})
+}
+
 // The server then reports a negative uptime.
 func TestAcquireIsRefusedIfTheClockStepsBackAfterTheRestart(t *testing.T) {
 	masterstest.NeedClock(t, masters.Process)
@@ -108,6 +130,7 @@ func TestAcquireWaitsAtMostAMinuteForAMasterThatRewritesItsFileAfterARestart(t *
 	c := startCluster(t, masters.Process, 1, masters.AOFAlways)
 	client := c.connect() // its TTL is much longer
 	c.restartFirst()
+	defer c.kill(0) // keeps it out of the pool
 	c.run("BGREWRITEAOF")
 	c.awaitRewrite()
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -63,7 +64,7 @@ func (g serverGroup) start(ctx context.Context, name string) (*Master, error) {
 		if g.persistence == AOFEverysec {
 			s.aof = &aof{dir: s.Dir}
 		}
-		return s, nil
+		return s, s.createOldFile()
 	})
 	if g.containers != nil {
 		err = g.containers.explainStart(ctx, g.Path, err)
@@ -82,6 +83,17 @@ type redisServer struct {
 	relays   []*proxy.Proxy    // created by Expose
 
 	snapshotFailed bool // set by FailWrites; the server can then no longer be reset
+}
+
+// createOldFile gives a durable server an append-only file without keys, so that it stands for a master
+// that has been in use. A client gives no vote to a server that has found no file, if the other masters
+// look older, as they do in a pool or after a clock step. All supported versions load this layout.
+func (s *redisServer) createOldFile() error {
+	if s.group.persistence == NoPersistence {
+		return nil
+	}
+	const selectFirstDatabase = "*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n"
+	return os.WriteFile(filepath.Join(s.Dir, "appendonly.aof"), []byte(selectFirstDatabase), 0o600)
 }
 
 // args returns the server's arguments. They pin every setting a lock depends on, so that results

@@ -24,6 +24,10 @@ type Report struct {
 	// Volatile is true if the server has no append-only file.
 	Volatile bool
 
+	// NewFile is true if the server has an append-only file, but found none at its start. That is so
+	// on a lost volume, and on every new server. It is false again after the first rewrite.
+	NewFile bool
+
 	// Rewritten is true if the server has rewritten its append-only file for no visible reason, so that
 	// it may have started without one.
 	Rewritten bool
@@ -57,6 +61,7 @@ func Parse(text string, sharded bool) Report {
 		Uptime:     time.Duration(max(uptime, 0)) * time.Second,
 		HasUptime:  err == nil,
 		Volatile:   in.field("aof_enabled") == "0",
+		NewFile:    in.field("aof_base_size") == "0",
 		Rewritten:  in.enabledAppendOnlyLater(),
 		Loaded:     in.number("rdb_last_load_keys_loaded") > 0 || in.number("rdb_last_load_keys_expired") > 0,
 		MayEvict:   policy != "" && policy != "noeviction",

@@ -36,10 +36,10 @@ var examples = []struct{ Name, Plan, Hint string }{
 		"The clients share only master C. Stretch its clock jump so that the key expires early."},
 	{"a master restarts empty", "redlock-published any no-guard counter 2x1x300ms 138 1@700ms:restart-empty,C" + shareOnlyC,
 		"The clients use Redlock as published, and share only master C. Drag its restart to the left, to just after client 1 gets the lock."},
-	{"a master loses its disk", "redlock any no-guard counter 2x1x300ms 138 waits 1@700ms:amnesia,C" + shareOnlyC,
+	{"a master is restored from an old backup", "redlock any no-guard counter 2x1x300ms 138 waits 1@700ms:amnesia,C" + shareOnlyC,
 		"Our client cannot detect this loss. Drag C's restart to the left, to just after client 1 gets the lock."},
 	{"a sixth master", "redlock-six any no-guard counter 2x1x300ms 138 waits 1@40ms:amnesia,C 1@700ms:amnesia,D 1@1:cut,E 1@1:cut,F 2@1:cut,A 2@1:cut,B",
-		"The clients share masters C and D, so the loss of C's disk does no harm. Drag D's restart to the left, next to C's."},
+		"The clients share masters C and D, so restoring C does no harm. Drag D's restart to the left, next to C's."},
 }
 
 // Section renders the playground as an HTML fragment for a page that uses the report's style sheet.

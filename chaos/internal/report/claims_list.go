@@ -209,8 +209,8 @@ func questions() []question {
 				trialOf(control, "live crash-all redlock no-guard breaks", "All masters restart empty, and a new process starts"),
 				trialOf(control, "live flush redlock no-guard breaks", "A master loses its data unnoticed during a partition"),
 				trialOf(control, "live flush redlock-six no-guard holds", "The same, on six masters"),
-				trialOf(control, "live two-crashes redlock-six no-guard breaks", "Two of six masters restart on empty disks"),
-				trialOf(control, "live two-crashes redlock-four-of-five no-guard holds", "Two of five restart on empty disks, with a quorum of four"),
+				trialOf(control, "live two-crashes redlock-six no-guard breaks", "Two of six masters are restored from old backups"),
+				trialOf(control, "live two-crashes redlock-four-of-five no-guard holds", "Two of five are restored from old backups, with a quorum of four"),
 			},
 		}, {
 			ID:      "K10",
@@ -391,4 +391,4 @@ func questions() []question {
 
 // delayFinding is omitted for stored results whose client counted every vote.
 const delayFinding = "This project's client gave that master no vote. It still broke where it saw no sign of the loss: " +
-	"after FLUSHALL or a lost disk, and in a new process after all masters had restarted. "
+	"after FLUSHALL or a restore from a backup, and in a new process after all masters had restarted. "

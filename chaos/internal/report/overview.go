@@ -189,7 +189,7 @@ func (r Results) restartNote() footnote {
 			"or in a new process after all servers, or its one Redis, have restarted empty."),
 		markdown: sentences(textIf(breaks, "Redlock as published loses an update if a server restarts empty, as Kleppmann says."),
 			"quorumlock gives a server no vote for one lease after it restarts without an append-only file, or evicts keys.",
-			"It still breaks if it sees no sign of the loss: after a failover, `FLUSHALL`, or a lost disk, or in a new process",
+			"It still breaks if it sees no sign of the loss: after a failover, `FLUSHALL` or a restore from a backup, or in a new process",
 			"after all servers have restarted empty. That last case is the LOST for one Redis."),
 	}
 }

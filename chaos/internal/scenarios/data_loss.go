@@ -121,7 +121,7 @@ var flush = chaos.Scenario{
 var twoCrashes = chaos.Scenario{
 	Name:       "two-crashes",
 	Source:     `docs/design/proofs/exclusion.md, "With faulty masters"`,
-	About:      "like flush, but two masters that both clients reach restart on empty disks",
+	About:      "like flush, but two masters that both clients reach are restored from old backups",
 	Durable:    true,
 	TTL:        lease * 10,
 	MinServers: 4,
@@ -141,7 +141,7 @@ var twoCrashes = chaos.Scenario{
 		one.Acquire()
 		one.Read()
 		for _, master := range shared[len(shared)-2:] {
-			s.RestartOnEmptyDisk(master)
+			s.RestoreOldBackup(master)
 		}
 		two.TryAcquireFor(s.TTL / 4)
 		workConcurrently(one, two)
@@ -151,7 +151,7 @@ var twoCrashes = chaos.Scenario{
 var crashAfterWrongClock = chaos.Scenario{
 	Name:   "crash-after-wrong-clock",
 	Source: "this project: the limit of its tokens (docs/design/proofs/tokens.md)",
-	About:  "a master whose clock had been running ahead restarts on an empty disk, so both clients get the same token",
+	About:  "a master whose clock had been running ahead is restored from an old backup, so both clients get the same token",
 	TTL:    lease * 10,
 	Expect: map[string]chaos.Expectation{
 		"redlock-one": {chaos.NoGuard: chaos.Breaks},
@@ -167,7 +167,7 @@ var crashAfterWrongClock = chaos.Scenario{
 		workWithWrongClock(s, two, shared)
 		acquireNextToken(s, one)
 		one.Read()
-		s.RestartOnEmptyDisk(shared)
+		s.RestoreOldBackup(shared)
 		two.TryAcquireFor(s.TTL / 2)
 		if len(s.Masters()) > 1 {
 			s.RequireSameToken(one, two)

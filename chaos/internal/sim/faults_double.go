@@ -13,7 +13,7 @@ import (
 var lostMemoryAndClock = Fault{
 	Name:  "lost-memory-and-clock",
 	About: "a master whose clock was ahead loses data, so a token can repeat or be smaller than an earlier one",
-	Uses:  []injection{cuts, stepsMasterClock, losesDisk, losesPower},
+	Uses:  []injection{cuts, stepsMasterClock, restoresBackup, losesPower},
 	Draw: func(b *planBuilder) {
 		b.partitionIfHarmless()
 		master := b.sharedMaster()

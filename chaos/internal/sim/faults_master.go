@@ -77,11 +77,11 @@ var restartsEmpty = injection{
 }
 
 var masterDiskLoss = oneMasterFault("master-disk-loss",
-	"a master with an append-only file restarts on an empty disk",
-	losesDisk, nil)
+	"a master loses its disk, and is restored from an old backup",
+	restoresBackup, nil)
 
-// losesDisk empties a master that reports an append-only file, so no client suspects the loss.
-var losesDisk = injection{
+// restoresBackup empties a master that reports an append-only file, so no client suspects the loss.
+var restoresBackup = injection{
 	name:     "amnesia",
 	kind:     chaos.FaultDataLoss,
 	onMaster: true,
@@ -89,7 +89,7 @@ var losesDisk = injection{
 	apply: func(_ *World, _ *client, m *master, _ time.Duration) string {
 		m.restart()
 		m.store.Clear()
-		return "restarts on an empty disk"
+		return "is restored from an old backup"
 	},
 }
 

@@ -190,7 +190,7 @@ func TestSearchFindsKleppmannsCounterexamples(t *testing.T) {
 		{name: "a delayed packet", scheme: "redlock", fault: "late-write"},
 		{name: "a clock jump", scheme: "redlock", fault: "master-clock-forward"},
 		{name: "a master restarts empty", scheme: "redlock-published", fault: "master-amnesia"},
-		{name: "a master loses its disk", scheme: "redlock", fault: "master-disk-loss"},
+		{name: "a master is restored from an old backup", scheme: "redlock", fault: "master-disk-loss"},
 		{name: "a pause while acquiring", scheme: "redlock-naive", fault: "client-pause"},
 	}
 	for _, tt := range tests {

@@ -52,7 +52,7 @@ const palette = [
   {name: 'lost packets', master: 'drop', length: 300},
   {name: 'late packet', client: 'late-write', master: 'late-reply', length: 200},
   {name: 'empty restart', master: 'restart-empty', length: 0},
-  {name: 'lost disk', master: 'amnesia', length: 0},
+  {name: 'old backup', master: 'amnesia', length: 0},
   {name: 'crash', client: 'crash', master: 'kill', length: 0},
 ];
 

@@ -78,7 +78,7 @@ func losses(masters *rapid.Generator[string]) *rapid.Generator[[]sim.Injection] 
 		loss := atAnyStep(t, rapid.SampledFrom([]sim.Injection{
 			{Fault: "forget", Master: master, Amount: lag}, // a failover
 			{Fault: "power-loss", Master: master, Amount: lag},
-			{Fault: "amnesia", Master: master}, // restarts on an empty disk
+			{Fault: "amnesia", Master: master}, // is restored from an old backup
 			{Fault: "evict", Master: master},   // does not report it
 			{Fault: "restart-empty", Master: master},
 			{Fault: "out-of-memory", Master: master},

@@ -24,7 +24,7 @@ type Action int
 const (
 	Work       Action = iota // lock, read and check the lease; a holder writes and unlocks instead
 	Pause                    // pause a holder until its lease expires
-	Kill                     // kill the faulty master and restart it on an empty disk
+	Kill                     // kill the faulty master and restore it from an old backup
 	Jump                     // move the faulty master's clock two leases ahead
 	JumpBack                 // move all masters' clocks two leases back, if the lock is free
 	DelayWrite               // delay a holder's write until its lease expires

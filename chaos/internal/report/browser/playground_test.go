@@ -413,7 +413,7 @@ func TestPageAddsAFaultWhereItIsDroppedOrSaysWhyNot(t *testing.T) {
 
 			p.awaitText("hint", " ")
 			added := p.evaluate[[]string](t, mapOver(".p-fault", `e => e.title.split(':')[0]`))[1:]
-			needsMaster := fault == "lost packets" || fault == "empty restart" || fault == "lost disk"
+			needsMaster := fault == "lost packets" || fault == "empty restart" || fault == "old backup"
 			if lane == "database" || needsMaster && lane == "client 2" {
 				assert.Empty(t, added, "%s on %s", fault, lane)
 				assert.Contains(t, p.text("#p-hint"), "was not added, because", "%s on %s", fault, lane)
