@@ -3,13 +3,9 @@
 package main
 
 import (
-	"bufio"
 	"crypto/tls"
-	"io"
-	"net"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -33,7 +29,7 @@ const (
 type managedRedis struct {
 	*cluster
 	endpoint *proxy.Proxy
-	fronts   []string // for each server, the address of its hidingRelay
+	fronts   []string // for each server, the address of the relay that hides them
 }
 
 func TestDoctorAcceptsOneRedis(t *testing.T) {
@@ -245,8 +241,12 @@ func startManaged(t *testing.T, hiddenFields ...string) *managedRedis {
 		return strings.Contains(info, "master_link_status:up")
 	})
 
+	hidden := []string{"config\r\n", "acl\r\n"}
+	for _, field := range hiddenFields {
+		hidden = append(hidden, field+":")
+	}
 	for _, server := range m.masters {
-		m.fronts = append(m.fronts, testnet.Serve(t, hidingRelay(server.Addr(), hiddenFields)))
+		m.fronts = append(m.fronts, testnet.Serve(t, testnet.RelayHiding(server.Addr(), hidden...)))
 	}
 	var err error
 	m.endpoint, err = proxy.New(m.fronts[primary])
@@ -261,40 +261,6 @@ func (m *managedRedis) env() []string { return envWith(m.endpoint.Addr()) }
 // replicate makes one server a replica of the other.
 func (m *managedRedis) replicate(replica, master int) {
 	m.onMaster(replica).do("REPLICAOF " + hostAndPort(m.masters[master].Addr()))
-}
-
-// hidingRelay relays connections to a server. It corrupts the names of commands and fields, and keeps
-// their lengths, so that it need not parse the protocol.
-func hidingRelay(addr string, fields []string) func(net.Conn) {
-	isHiddenCommand := func(line string) bool { return line == "config\r\n" || line == "acl\r\n" }
-	isHiddenField := func(line string) bool {
-		name, _, _ := strings.Cut(line, ":")
-		return slices.Contains(fields, name)
-	}
-	return func(client net.Conn) {
-		server, err := net.Dial("tcp", addr)
-		if err != nil {
-			return
-		}
-		go copyHidingLines(server, client, isHiddenCommand)
-		copyHidingLines(client, server, isHiddenField)
-	}
-}
-
-// copyHidingLines copies lines until a read fails. It replaces the first byte of each hidden line with an underscore.
-func copyHidingLines(to, from net.Conn, isHidden func(line string) bool) {
-	defer to.Close()
-	in := bufio.NewReader(from)
-	for {
-		line, err := in.ReadString('\n')
-		if isHidden(line) {
-			line = "_" + line[1:]
-		}
-		io.WriteString(to, line)
-		if err != nil {
-			return
-		}
-	}
 }
 
 // awaitExtension waits until a lock's remaining time on this master grows, which means that it has been extended.

@@ -2,13 +2,15 @@ package rejoin
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 )
 
 // A Report is what a server says about itself in INFO. A field that the server omits has its zero
-// value, which never causes a delay. A Report must not be modified once it is shared.
+// value, which never causes a delay, unless the server has evicted keys. A Report must not be modified
+// once it is shared.
 type Report struct {
 	// RunID changes with every restart.
 	RunID string
@@ -68,10 +70,22 @@ func Parse(text string, sharded bool) Report {
 		NearlyFull: limit > 0 && in.number("used_memory") >= limit/10*9,
 		Evicted:    in.number("evicted_keys"),
 	}
+	if r.Evicted > 0 { // what such a server hides counts against it
+		r.MayEvict = policy != "noeviction"
+		r.NearlyFull = r.NearlyFull || in.field("maxmemory") == ""
+	}
 	if sharded || cmp.Or(in.field("redis_mode"), in.field("server_mode")) == "cluster" {
 		r.Node = cmp.Or(in.field("tcp_port"), "unknown")
 	}
 	return r
+}
+
+// ShowsRestarts reports whether a reply to INFO has the fields that a delay after a restart needs.
+func ShowsRestarts(text string) bool { return info(text).has("uptime_in_seconds", "aof_enabled") }
+
+// ShowsEvictions is like [ShowsRestarts], for a delay after an eviction.
+func ShowsEvictions(text string) bool {
+	return info(text).has("evicted_keys", "maxmemory", "maxmemory_policy")
 }
 
 // An info is the text of an INFO reply.
@@ -99,6 +113,10 @@ func (in info) field(name string) string {
 	_, rest, _ := strings.Cut(string(in), "\n"+name+":")
 	value, _, _ := strings.Cut(rest, "\r\n")
 	return value
+}
+
+func (in info) has(fields ...string) bool {
+	return !slices.ContainsFunc(fields, func(name string) bool { return in.field(name) == "" })
 }
 
 // number returns the value of a numeric field, or 0 if it is missing.

@@ -1,6 +1,7 @@
 -- Tries every command that locking needs, and returns the refused ones with their errors as
 -- {command, error, command, error, ...}. Each command has to be tried, because an ACL lets a script
--- start and stops it only at the first forbidden command.
+-- start and stops it only at the first forbidden command. If the script cannot read the count of
+-- evicted keys, which locking can do without, the list has the word 'evictions' in place of a command.
 --
 -- KEYS[1]  A scratch key that belongs to no lock. The script deletes it, and it expires if DEL is
 --          refused. Without a key, only the commands that take no key are tried.
@@ -27,6 +28,11 @@ end
 
 try('TIME')
 if ARGV[1] == '1' then try('INFO', 'server') end
+local stats = redis.pcall('INFO', 'stats')
+if stats.err then
+  table.insert(refusals, 'evictions')
+  table.insert(refusals, stats.err)
+end
 if key then
   -- SET must come first, as it does for a new lock: a master that is out of memory rejects SET only
   -- if the script has not written anything yet.

@@ -124,14 +124,34 @@ func RepeatCommands(conn net.Conn) {
 
 // RelayTo returns a connection handler that forwards traffic to the master at addr.
 func RelayTo(addr string) func(net.Conn) {
+	return relay(addr, func(to, from net.Conn) { io.Copy(to, from) })
+}
+
+// RelayHiding is like [RelayTo], but replaces the first byte of each given text with an underscore, in
+// both directions. That hides a command or a field of INFO, without parsing the protocol.
+func RelayHiding(addr string, texts ...string) func(net.Conn) {
+	return relay(addr, func(to, from net.Conn) {
+		for in := bufio.NewReader(from); ; {
+			line, err := in.ReadString('\n')
+			for _, text := range texts {
+				line = strings.ReplaceAll(line, text, "_"+text[1:])
+			}
+			if _, writeErr := io.WriteString(to, line); err != nil || writeErr != nil {
+				return
+			}
+		}
+	})
+}
+
+func relay(addr string, forward func(to, from net.Conn)) func(net.Conn) {
 	return func(client net.Conn) {
 		master, err := net.Dial("tcp", addr)
 		if err != nil {
 			return
 		}
 		var replies sync.WaitGroup
-		replies.Go(func() { io.Copy(client, master); client.Close() })
-		io.Copy(master, client)
+		replies.Go(func() { forward(client, master); client.Close() })
+		forward(master, client)
 		master.Close()
 		replies.Wait()
 	}
