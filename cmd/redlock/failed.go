@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/quorumlock/quorumlock/clock"
-	"github.com/quorumlock/quorumlock/internal/failedjob"
+	"github.com/quorumlock/quorumlock/internal/jobhold"
 	"github.com/quorumlock/quorumlock/internal/keyspace"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -27,7 +27,7 @@ func (r *runner) markFailure(locks *redlock.Client, l *redlock.Lock, granted clo
 	if !holdEndsFirst || r.status(context.Background(), locks).Waiters == 0 {
 		atLeast = 0
 	}
-	failedjob.Mark(l, atLeast)
+	jobhold.Mark(l, atLeast)
 }
 
 // status reads the state of the run's slots. The result records the errors of the masters.
@@ -36,7 +36,7 @@ func (r *runner) status(ctx context.Context, locks *redlock.Client) redlock.Stat
 	return status
 }
 
-func hasFailed(h redlock.Holder) bool { return failedjob.IsMarked(h) }
+func hasFailed(h redlock.Holder) bool { return jobhold.IsMarked(h) }
 
 // describeFailures returns a line for each of the holders whose job has failed.
 func describeFailures(key string, holders ...redlock.Holder) (lines []string) {
@@ -53,7 +53,7 @@ func describeFailures(key string, holders ...redlock.Holder) (lines []string) {
 // slots. refusal is the error of acquire.
 func (r *runner) checkFailure(locks *redlock.Client, signals <-chan os.Signal, refusal error) error {
 	// The refusal comes first, because the hold may have expired since.
-	owner := failedjob.Refuser(refusal)
+	owner := jobhold.Refuser(refusal)
 	if done, ok := errors.AsType[doneError](refusal); ok && hasFailed(done.holder) {
 		owner = done.holder.Owner
 	}

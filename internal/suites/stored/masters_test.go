@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/clock"
-	"github.com/quorumlock/quorumlock/internal/failedjob"
+	"github.com/quorumlock/quorumlock/internal/jobhold"
 	"github.com/quorumlock/quorumlock/internal/masters"
 	"github.com/quorumlock/quorumlock/internal/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/testenv"
@@ -196,7 +196,7 @@ func (k keys) assertHeld(name string, want ...holder) {
 	for _, h := range k.status(name).Holders {
 		assert.True(k, h.Revocable(), "%v must be revocable", h)
 		got = append(got, holder{
-			h.Owner, h.Token, h.Slot, h.Kind == redlock.HolderReader, h.Finished, failedjob.IsMarked(h), h.Revoked,
+			h.Owner, h.Token, h.Slot, h.Kind == redlock.HolderReader, h.Finished, jobhold.IsMarked(h), h.Revoked,
 		})
 	}
 	assert.Equal(k, want, got)

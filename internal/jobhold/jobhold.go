@@ -1,7 +1,7 @@
-// Package failedjob lets the redlock command record in a minimum hold that its job has failed, and
+// Package jobhold lets the redlock command record in a minimum hold that its job has failed, and
 // find that mark in another run's hold. Package redlock sets these functions during initialization,
 // because the mark is not part of its API.
-package failedjob
+package jobhold
 
 import "time"
 

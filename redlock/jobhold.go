@@ -4,18 +4,18 @@ import (
 	"errors"
 	"time"
 
-	"github.com/quorumlock/quorumlock/internal/failedjob"
+	"github.com/quorumlock/quorumlock/internal/jobhold"
 	"github.com/quorumlock/quorumlock/internal/keyspace"
 	"github.com/quorumlock/quorumlock/internal/transport"
 )
 
 func init() {
-	failedjob.Mark = func(lock any, atLeast time.Duration) { lock.(*Lock).grant.markFailed(atLeast) }
-	failedjob.IsMarked = func(holder any) bool { return holder.(Holder).failed }
-	failedjob.Refuser = failedRefuser
+	jobhold.Mark = func(lock any, atLeast time.Duration) { lock.(*Lock).grant.markFailed(atLeast) }
+	jobhold.IsMarked = func(holder any) bool { return holder.(Holder).failed }
+	jobhold.Refuser = failedRefuser
 }
 
-// markFailed implements [failedjob.Mark].
+// markFailed implements [jobhold.Mark].
 func (g *grant) markFailed(atLeast time.Duration) {
 	g.claim.failed.Store(true)
 	if atLeast == 0 {
@@ -27,7 +27,7 @@ func (g *grant) markFailed(atLeast time.Duration) {
 	g.minHold = max(g.minHold, holdUntilThen)
 }
 
-// failedRefuser implements [failedjob.Refuser].
+// failedRefuser implements [jobhold.Refuser].
 func failedRefuser(err error) string {
 	q, ok := errors.AsType[*QuorumError](err)
 	if !ok {
