@@ -10,21 +10,17 @@ import (
 )
 
 func init() {
-	jobhold.Mark = func(lock any, atLeast time.Duration) { lock.(*Lock).grant.markFailed(atLeast) }
+	jobhold.Settle = func(lock any, change time.Duration, failed bool) { lock.(*Lock).grant.settleHold(change, failed) }
 	jobhold.IsMarked = func(holder any) bool { return holder.(Holder).failed }
 	jobhold.Refuser = failedRefuser
 }
 
-// markFailed implements [jobhold.Mark].
-func (g *grant) markFailed(atLeast time.Duration) {
-	g.claim.failed.Store(true)
-	if atLeast == 0 {
-		return
-	}
-	holdUntilThen := g.claim.core.Since(g.claim.start) + atLeast
+// settleHold implements [jobhold.Settle].
+func (g *grant) settleHold(change time.Duration, failed bool) {
+	g.claim.failed.Store(failed)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.minHold = max(g.minHold, holdUntilThen)
+	g.minHold += change
 }
 
 // failedRefuser implements [jobhold.Refuser].

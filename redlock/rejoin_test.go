@@ -3,8 +3,6 @@ package redlock_test
 import (
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -73,15 +71,8 @@ func TestAcquireIsRefusedAfterARestartWithoutTheDataFolder(t *testing.T) {
 	onOneServer(t, masters.AOFAlways, func(t *testing.T, c *cluster, newClient func() *redlock.Client) {
 		client := newClient()
 		mustAcquire(t, client, "held")
-		folder := c.direct[0].ConfigGet(bounded(t), "dir").Val()["dir"]
-		require.DirExists(t, folder)
 
-		c.kill(0)
-		for _, name := range []string{"appendonlydir", "appendonly.aof"} { // of Redis 7, and of 6.2
-			require.NoError(t, os.RemoveAll(filepath.Join(folder, name)))
-		}
-		c.restart(0)
-		defer c.kill(0) // keeps it out of the pool
+		masterstest.RestartInEmptyFolder(t, c.masters[0])
 
 		requireDelay(t, client, rejoin.FoundNoFile)
 		mustTryAcquire(t, bounded(t), newClient(), "free") // to a new client, it is a new server

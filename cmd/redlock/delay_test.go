@@ -8,14 +8,20 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorumlock/quorumlock/internal/masters"
+	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/masters/masterstest"
+	"github.com/quorumlock/quorumlock/internal/simredis"
+	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // A cache is a single master that has evicted keys, and is still nearly full.
@@ -148,16 +154,96 @@ func TestNestedRunWaitsOnlyForTheWatchOfACache(t *testing.T) {
 	})
 }
 
-// The snapshot is the evidence of the restart. The delay is longer than a test may take.
-func TestRunAddsNothingToItsWaitAfterARestart(t *testing.T) {
+func TestRunWaitsAfterACrashUntilTheEarlierJobHasBeenEnded(t *testing.T) {
 	t.Parallel()
-	c := &cluster{t: t, masters: masterstest.Take(t, masters.Process, 1, masters.NoPersistence)}
-	c.do("SET other data")
-	c.do("SAVE")
-	c.killMaster(0)
-	require.NoError(t, c.masters[0].Restart(bounded(t)))
+	for _, command := range []string{"run --wait=0", "lead"} {
+		t.Run(command, func(t *testing.T) {
+			t.Parallel()
+			c := startVolatile(t, 1)
+			first := startRedlock(t, c.env(), "run", "--key=k", shortTTL, "--rejoin-delay=0", "sh", "-c", "echo $$; exec sleep 1000")
+			pid, started := first.nextLine()
+			require.True(t, started, "the first job has started")
+			c.killMaster(0)
+			require.NoError(t, c.masters[0].Restart(bounded(t)))
 
-	got := c.runUnlessHeld("--ttl=1h")
+			args := append(strings.Fields(command), "--key=k", shortTTL, "sh", "-c", `! kill -0 "$0" 2>/dev/null`, pid)
+			got := startRedlock(t, c.env(), args...).wait()
 
-	got.assertExit(t, exitNoQuorum, "restarted without an append-only file", "--rejoin-delay 0")
+			got.assertExit(t, 0, "waiting for "+c.masters[0].Addr()+": started recently without an append-only file", "--rejoin-delay 0")
+			assert.Equal(t, 1, strings.Count(got.stderr, "\n"), "lines in %q", got.stderr)
+			first.wait().assertExit(t, exitLockLost)
+		})
+	}
+}
+
+func TestRunStartsAtOnceOnNewServersWithAnAppendOnlyFile(t *testing.T) {
+	t.Parallel()
+	c := startServers(t, 3)
+	for _, m := range c.masters {
+		masterstest.RestartInEmptyFolder(t, m)
+	}
+
+	execute(c.env(), "run", "--key=k", longTTL, "--wait=0", "true").assertSilentExit(t, 0)
+}
+
+// Three machines run the guide's line every minute, in virtual time, and their only master restarts empty.
+func TestCronLineRunsOnceInEachMinuteAfterARestart(t *testing.T) {
+	const s = time.Second
+	for _, offsets := range [][]time.Duration{{0, 0, 0}, {0, 2 * s, 10 * s}} {
+		for _, job := range []time.Duration{0, 5 * s, 10 * s} {
+			for _, restart := range []time.Duration{-32 * s, -30 * s, -25 * s, -15 * s, -3 * s, -s, 0, 7 * s, 13 * s} {
+				t.Run(fmt.Sprintf("starts at %v, job of %v, restart at %v", offsets, job, restart), func(t *testing.T) {
+					synctest.Test(t, func(t *testing.T) {
+						assert.Equal(t, []int32{1, 1, 1}, runsPerMinute(t, job, restart, offsets))
+					})
+				})
+			}
+		}
+	}
+}
+
+// runsPerMinute returns how many machines run a job of the given length in each of three minutes. The master
+// is down until restart, and the machines start at their offsets. Both are relative to the first minute.
+func runsPerMinute(t *testing.T, job, restart time.Duration, offsets []time.Duration) []int32 {
+	time.Sleep(30 * 365 * 24 * time.Hour) // as in newFleet
+	network := simredis.NewNetwork(1)
+	defer network.Close()
+	server := network.NewServer()
+	server.SetAppendOnly(false)
+	time.AfterFunc(time.Minute+restart, server.Stop())
+
+	runs := make([]atomic.Int32, 3)
+	runLine := func(minute int) {
+		r, _ := dailyRunner(t, "k")
+		r.ttl, r.minHold, r.wait, r.skipIfHeld = 30*time.Second, 30*time.Second, cronLine.wait, true
+		opts, err := r.options()
+		assert.NoError(t, err)
+		master := redis.NewClient(server.NewLink(time.Millisecond).Options())
+		defer master.Close()
+		locks, err := redlock.New([]redis.UniversalClient{master}, append(opts, redlock.WithClock(clock.Runtime()))...)
+		assert.NoError(t, err)
+		defer locks.Close()
+
+		l, err := r.acquire(locks, nil)
+		if err != nil {
+			assert.ErrorIs(t, err, redlock.ErrHeld)
+			return
+		}
+		granted := r.clock.Now()
+		runs[minute].Add(1)
+		time.Sleep(job)
+		r.settleHold(locks, l, granted, false)
+		finishes(locks, l)
+	}
+	var machines sync.WaitGroup
+	for minute := range runs {
+		for _, offset := range offsets {
+			machines.Go(func() {
+				time.Sleep(time.Duration(minute+1)*time.Minute + offset)
+				runLine(minute)
+			})
+		}
+	}
+	machines.Wait()
+	return []int32{runs[0].Load(), runs[1].Load(), runs[2].Load()}
 }

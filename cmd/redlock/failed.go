@@ -8,7 +8,6 @@ import (
 	"os"
 	"slices"
 
-	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/jobhold"
 	"github.com/quorumlock/quorumlock/internal/keyspace"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -17,18 +16,6 @@ import (
 // A failed job keeps its minimum hold, or every waiting machine would repeat half-done work. But a
 // supervisor takes status 0 for a successful retry. So the hold records the failure, and a run that
 // it keeps out exits with an error, even with --skip-if-held.
-
-// markFailure makes the release of l record that the job has failed. l was granted at the given time.
-func (r *runner) markFailure(locks *redlock.Client, l *redlock.Lock, granted clock.Reading) {
-	// Waiting runs only poll the lock, so for their sake the mark must outlast a hold that is over or
-	// about to end. If there are none, the lock is not kept, so that a retry can run at once.
-	atLeast := r.noticeTime()
-	holdEndsFirst := r.wantsOneRun() && r.clock.Now().Since(granted)+atLeast > r.minHold
-	if !holdEndsFirst || r.status(context.Background(), locks).Waiters == 0 {
-		atLeast = 0
-	}
-	jobhold.Mark(l, atLeast)
-}
 
 // status reads the state of the run's slots. The result records the errors of the masters.
 func (r *runner) status(ctx context.Context, locks *redlock.Client) redlock.Status {

@@ -101,7 +101,7 @@ func (f *fleet) startFailingJob(length time.Duration) {
 	r, _ := f.machine()
 	granted := r.clock.Now()
 	f.startJob(length, func(locks *redlock.Client, l *redlock.Lock) {
-		r.markFailure(locks, l, granted)
+		r.settleHold(locks, l, granted, true)
 		finishes(locks, l)
 	})
 }

@@ -85,17 +85,17 @@ func TestDoctorAcceptsAManagedRedisAndNamesWhatIsUnknown(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			m := startManaged(t, strings.Fields(tt.hiddenFields)...)
+			// Any output would make cron send mail.
+			for _, command := range []string{"run", "lead"} {
+				execute(m.env(), command, "--key=k", longTTL, "true").assertSilentExit(t, 0)
+			}
+
 			m.do("CONFIG SET appendonly no") // no warning, because a managed Redis can fail over to its replica
 			awaitHealthy(t, m.env())
 
 			executeDoctor(m.env()).
 				assertExit(t, exitHealthy,
 					tt.wantUnknown, "until its failover completes", "see the notes for what could not be checked")
-
-			// Any output would make cron send mail.
-			for _, command := range []string{"run", "lead"} {
-				execute(m.env(), command, "--key=k", longTTL, "true").assertSilentExit(t, 0)
-			}
 		})
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -116,6 +117,20 @@ func Do(t testing.TB, client *redis.Client, command ...any) string {
 		return strings.TrimSuffix(fmt.Sprintln(array...), "\n")
 	}
 	return fmt.Sprint(reply)
+}
+
+// RestartInEmptyFolder restarts a redis-server without its append-only file, like a container that has no
+// volume. The master is killed when the test finishes, so that no other test takes it from the pool.
+func RestartInEmptyFolder(t testing.TB, m *masters.Master) {
+	t.Helper()
+	settings, err := m.Client().ConfigGet(testenv.Bounded(t), "dir").Result()
+	testenv.NoError(t, err)
+	testenv.NoError(t, m.Kill(testenv.Bounded(t)))
+	for _, name := range []string{"appendonlydir", "appendonly.aof"} { // of Redis 7, and of 6.2
+		testenv.NoError(t, os.RemoveAll(filepath.Join(settings["dir"], name)))
+	}
+	testenv.NoError(t, m.Restart(testenv.Bounded(t)))
+	t.Cleanup(func() { testenv.NoError(t, m.Kill(context.Background())) })
 }
 
 // Password is the password of the masters started by [StartExisting].

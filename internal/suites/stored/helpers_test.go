@@ -61,7 +61,7 @@ func readFile(t *testing.T, path string) string {
 
 // takeMasters returns three empty Redis servers.
 func takeMasters(t *testing.T) []*masters.Master {
-	return masterstest.Take(t, masters.Process, 3, masters.NoPersistence)
+	return masterstest.Take(t, masters.Process, 3, masters.AOFAlways)
 }
 
 // buildCheckout builds programs of the checkout's root module, and returns their folder.
