@@ -3,6 +3,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"os"
@@ -61,12 +62,31 @@ type keeper struct {
 	foreign     bool      // a termination signal could not be delivered to some process
 	reachedAt   time.Time // once foreign is set, when the keeper last saw a process it can signal
 	unkillable  bool
+
+	endedAsSetsid bool // the command was running setsid when it exited
+	setsidFailure int  // the status of the last adopted program of setsid that failed
 }
 
 // A process describes a descendant of the current process.
 type process struct {
 	pid, group int
 	stopped    bool
+}
+
+// A child describes a child of the keeper that has exited or stopped.
+type child struct {
+	pid             int
+	state           syscall.WaitStatus
+	isSetsid        bool
+	startedBySetsid bool
+}
+
+// status returns the exit status of a child that has exited, as a shell would report it.
+func (c child) status() int {
+	if c.state.Signaled() {
+		return signalStatus + int(c.state.Signal())
+	}
+	return c.state.ExitStatus()
 }
 
 // keep is the keeper's main function. It runs a job to completion.
@@ -108,6 +128,9 @@ func keep(socket *os.File, path string, args []string) {
 		k.watch(orders, changed)
 	}
 	k.terminal.takeBack(k.pid)
+	if k.endedAsSetsid {
+		k.result.Status = cmp.Or(k.result.Status, k.setsidFailure)
+	}
 	k.reports.Encode(report{Result: &k.result})
 }
 
@@ -188,21 +211,19 @@ func (k *keeper) watch(orders <-chan order, changed <-chan os.Signal) {
 // processes remain.
 func (k *keeper) reap() (running bool) {
 	for {
-		var state syscall.WaitStatus
-		switch pid, err := syscall.Wait4(-1, &state, syscall.WNOHANG|syscall.WUNTRACED, nil); {
-		case pid <= 0 && k.daemons:
+		switch c, err := waitForChild(k.pid); {
+		case c.pid <= 0 && k.daemons:
 			return err != syscall.ECHILD
-		case pid <= 0:
+		case c.pid <= 0:
 			return !k.exited || syscall.Kill(-k.pid, 0) != syscall.ESRCH
-		case !state.Exited() && !state.Signaled(): // on BSD, state.Stopped is false for SIGSTOP
-			k.terminal.stopped(k.pid, state.StopSignal())
-		case pid == k.pid && !k.exited:
-			k.exited, k.result.Status = true, state.ExitStatus()
-			if state.Signaled() {
-				k.result.Status = signalStatus + int(state.Signal())
-			}
+		case !c.state.Exited() && !c.state.Signaled(): // on BSD, Stopped is false for SIGSTOP
+			k.terminal.stopped(k.pid, c.state.StopSignal())
+		case c.pid == k.pid && !k.exited:
+			k.exited, k.result.Status, k.endedAsSetsid = true, c.status(), c.isSetsid
 			// Let Ctrl-C reach the owner, which forwards it to the remaining processes.
 			k.terminal.takeBack(k.pid)
+		case c.startedBySetsid && k.daemons:
+			k.setsidFailure = cmp.Or(c.status(), k.setsidFailure)
 		}
 	}
 }

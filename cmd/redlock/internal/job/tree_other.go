@@ -12,4 +12,9 @@ func inheritJob() bool { return false }
 
 func descendants() []process { return nil }
 
+func waitForChild(int) (c child, err error) {
+	c.pid, err = syscall.Wait4(-1, &c.state, syscall.WNOHANG|syscall.WUNTRACED, nil)
+	return c, err
+}
+
 func publishSignalCount(int) {}
