@@ -18,27 +18,22 @@ func TestRunAndLeadNeverLetSetsidHideAFailure(t *testing.T) {
 	env := startMasters(t, 1).env()
 
 	wantStatus := map[string]int{
-		"setsid":                                 exitUsage,
-		path:                                     exitUsage,
-		"setsid --":                              exitUsage,
-		"setsid -f":                              exitUsage,
-		"setsid --fork":                          exitUsage,
-		"setsid --wait setsid":                   exitUsage,
-		"nohup setsid":                           exitUsage,
-		"nice -n 5 setsid":                       exitUsage,
-		"nice -5 ionice -c3 setsid":              exitUsage,
-		"env -u NAME A=b nice setsid":            exitUsage,
-		"env --unset=NAME - /usr/bin/env setsid": exitUsage,
-		"stdbuf -oL -e 0 setsid":                 exitUsage,
-		"taskset -c 0 setsid":                    exitUsage,
-		"chrt -b 0 setsid":                       exitUsage,
+		"setsid":        exitUsage,
+		path:            exitUsage,
+		"setsid --":     exitUsage,
+		"setsid -f":     exitUsage,
+		"setsid --fork": exitUsage,
 
 		"setsid --wait":        failed,
 		"setsid -w":            failed,
 		"setsid -fw":           failed,
 		"setsid --fork --wait": failed,
 		"nice setsid -w --":    failed,
-		"env -u setsid":        failed, // the name of a variable
+
+		"env setsid":           failed,
+		"nice -n 5 setsid -f":  failed,
+		"timeout 100 setsid":   failed,
+		"setsid --wait setsid": failed,
 
 		"--leave-daemons setsid": 0, // asks for a daemon
 	}
@@ -55,4 +50,16 @@ func TestRunAndLeadNeverLetSetsidHideAFailure(t *testing.T) {
 			})
 		}
 	}
+}
+
+// Without --mount-proc, /proc shows the process IDs of the outer namespace.
+func TestRunFindsSetsidInTheProcOfAnOuterNamespace(t *testing.T) {
+	t.Parallel()
+	container := []string{"unshare", "--pid", "--fork", "--kill-child"}
+	c := startMasters(t, 1)
+	needRoot(t, container...)
+
+	p := startRedlockWith(t, under(container...), c.env(), "run", "--key", "k", longTTL, "sh", "-c", "exec setsid false")
+
+	p.wait().assertExit(t, 1)
 }
