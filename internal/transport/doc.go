@@ -19,7 +19,8 @@
 //     A large batch of slow extensions takes several invocations, and read-only requests do not use
 //     this script. See exchange.go for all the cases in which a call is retried.
 //  6. The worker stores a [Reply] in each call, with the server's report on data loss (report.go),
-//     and the lane delivers it to the call's [Receiver].
+//     and the lane delivers it to the call's [Receiver]. The lane also tells the [Monitor] whether the
+//     master has answered.
 //
 // A master receives the requests for a given lock in order, except for slow extensions and
 // read-only requests. Every call gets exactly one reply, which is an error if the master does not

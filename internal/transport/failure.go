@@ -13,8 +13,8 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// poolAdvice prefixes the error returned when the connection pool is exhausted.
-const poolAdvice = "all connections in its go-redis client's pool are in use; enlarge the pool, or give the lock its own client"
+// errPoolInUse indicates that the connection pool is exhausted.
+var errPoolInUse = errors.New("all connections in its go-redis client's pool are in use; enlarge the pool, or give the lock its own client")
 
 // errMaxClients indicates that a server refused a connection because it is at its connection limit.
 var errMaxClients = errors.New("max number of clients reached; raise its maxclients, or close other connections")
@@ -34,7 +34,7 @@ func explain(err error, timeout time.Duration) error {
 		}
 		return late
 	case errors.Is(err, redis.ErrPoolTimeout) || errors.Is(err, redis.ErrPoolExhausted):
-		return fmt.Errorf("%s: %w", poolAdvice, err)
+		return fmt.Errorf("%w: %w", errPoolInUse, err)
 	case IsAnswer(err) && nameFiles(err.Error()) != err.Error():
 		return scriptError(nameFiles(err.Error()))
 	}

@@ -138,7 +138,7 @@ func TestExplainTurnsEachTimeoutIntoTooLate(t *testing.T) {
 }
 
 func TestExplainAddsAdviceToAPoolTimeout(t *testing.T) {
-	require.ErrorContains(t, explain(redis.ErrPoolTimeout, time.Second), poolAdvice)
+	require.ErrorIs(t, explain(redis.ErrPoolTimeout, time.Second), errPoolInUse)
 }
 
 // The script is a concatenation of files that begins with batch.lua and keys.lua. A server knows only

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"flag"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -130,6 +131,8 @@ func runWithFlags(t *testing.T, p plan.Plan) verify.Result {
 
 func TestMain(m *testing.M) {
 	logging.Disable()
+	slog.SetDefault(slog.New(slog.DiscardHandler)) // or the clients would log the outages of each world
+
 	runtime.GOMAXPROCS(1)    // faster, and goroutines run in nearly the same order each time
 	debug.SetGCPercent(1000) // each world begins with a collection
 	os.Exit(m.Run())

@@ -120,7 +120,7 @@ func (b *testbed) connect(url string) (*redis.Client, error) {
 
 func (b *testbed) addClient(connections ...redis.UniversalClient) error {
 	// After an injected fault, a second holder can look like a client with other masters.
-	quiet := redlock.WithTrace(&redlock.Trace{OtherList: func(string, error) {}})
+	quiet := redlock.WithTrace(&redlock.Trace{OtherList: func(string, error) {}, Outage: func(string, error) {}})
 	c, err := redlock.New(connections, append([]redlock.Option{quiet}, b.numbers.Options()...)...)
 	if err == nil {
 		b.clients = append(b.clients, c)

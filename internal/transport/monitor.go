@@ -1,0 +1,49 @@
+package transport
+
+import (
+	"errors"
+	"time"
+)
+
+// maxLag is how long after its timeout a batch may fail and still count against the master. If the
+// timer fires any later, this process was paused or overloaded, and may have missed the reply.
+const maxLag = 200 * time.Millisecond
+
+// A Monitor learns from each batch whether its master can be reached. Its methods may be called
+// concurrently, and must not block.
+type Monitor interface {
+	// Answered is called if the master has answered, even if only with an error such as OOM.
+	Answered(master int)
+
+	// Failed is called if a batch, sent at the given boot time, found no usable connection. It is not
+	// called if the cause lies in this process, as with a pause or an exhausted pool.
+	Failed(master int, sent time.Duration, err error)
+}
+
+// SetMonitor sets the monitor for all batches. It must be called before the first request is sent.
+func (m *Masters) SetMonitor(monitor Monitor) {
+	for i := range m.queues {
+		m.queues[i].monitor = monitor
+	}
+}
+
+// notifyMonitor reports the lane's batch, which has ended at the boot time now. Calls that expire in
+// the queue are never reported, because the master did not receive them.
+func (l *lane) notifyMonitor(now time.Duration) {
+	if l.monitor == nil {
+		return
+	}
+	var timeout time.Duration
+	for i := range l.batch {
+		if !noConnection(l.batch[i].Reply.Err) {
+			l.monitor.Answered(l.index)
+			return
+		}
+		timeout = max(timeout, l.batch[i].Timeout)
+	}
+	err := l.batch[0].Reply.Err
+	lagged := now-l.flight.start-timeout > maxLag
+	if !lagged && !errors.Is(err, errPoolInUse) && CauseOf(err) != CauseClosed {
+		l.monitor.Failed(l.index, l.flight.start, err)
+	}
+}
