@@ -34,8 +34,7 @@ import (
 // breaks.
 
 // extendOutsidePool retries the extensions in batch that failed because the pool could not dial. It
-// uses a new connection outside the pool, which may be backing off after repeated failures. It does
-// nothing for wrapped, Sentinel or cluster clients.
+// uses a new connection outside the pool, which may be backing off after repeated failures.
 func (w *worker) extendOutsidePool(batch []Call) {
 	var extensions []Call
 	for _, call := range batch {
@@ -43,10 +42,7 @@ func (w *worker) extendOutsidePool(batch []Call) {
 			extensions = append(extensions, call)
 		}
 	}
-	if extensions == nil || w.late.Load() {
-		return
-	}
-	if plainClient := w.lender() != nil && w.FixedAddress() != nil; !plainClient {
+	if extensions == nil || w.late.Load() || !w.canDetour() {
 		return
 	}
 	w.returnConnection()
@@ -57,6 +53,10 @@ func (w *worker) extendOutsidePool(batch []Call) {
 	})
 	adoptSuccesses(batch, extensions)
 }
+
+// canDetour reports whether the master has a plain go-redis client, rather than a wrapped, Sentinel or
+// cluster client.
+func (r *Redis) canDetour() bool { return r.lender() != nil && r.FixedAddress() != nil }
 
 // adoptSuccesses copies successful replies from the retried calls in repeated to the originals in
 // batch. It matches calls by request rather than by position, so that a call can never receive
@@ -77,17 +77,17 @@ func adoptSuccesses(batch, repeated []Call) {
 
 // errUsed is returned from withNewConnection's OnConnect callback to make go-redis close the
 // connection.
-var errUsed = errors.New("the connection was already used for an extension")
+var errUsed = errors.New("the connection was already used")
 
 // withNewConnection opens a connection outside client's pool, passes it to use and then closes it.
-// If dialing or authentication fails, use is not called.
+// If dialing or authentication fails, use is not called. It returns that failure, or else errUsed.
 //
 // The connection belongs to a subscription, which accepts ordinary commands only during OnConnect.
-func withNewConnection(ctx context.Context, client *redis.Client, timeout time.Duration, use func(*redis.Conn)) {
+func withNewConnection(ctx context.Context, client *redis.Client, timeout time.Duration, use func(*redis.Conn)) error {
 	client = client.WithTimeout(timeout) // a copy with the same hooks but separate options
 	o := client.Options()
 	o.MaxRetries = 0
-	o.Limiter = nil // it already admitted the extension and must not count errUsed as a failure
+	o.Limiter = nil // it must not count errUsed as a failure
 
 	// Avoid extra round trips.
 	o.DisableIdentity = true
@@ -107,5 +107,5 @@ func withNewConnection(ctx context.Context, client *redis.Client, timeout time.D
 	defer cancel()
 	subscription := client.Subscribe(ctx)
 	defer subscription.Close()
-	subscription.Ping(ctx) // connects, then fails before sending the PING
+	return subscription.Ping(ctx) // connects, then fails before sending the PING
 }

@@ -17,7 +17,8 @@
 //     so it gets a pipeline with one invocation per request instead. So does a server that has
 //     answered CROSSSLOT, as do wrapped clients and cluster clients, which cannot lend connections.
 //     A large batch of slow extensions takes several invocations, and read-only requests do not use
-//     this script. See exchange.go for all the cases in which a call is retried.
+//     this script. See exchange.go for all the cases in which a call is retried, and redial.go for
+//     a master that is down.
 //  6. The worker stores a [Reply] in each call, with the server's report on data loss (report.go),
 //     and the lane delivers it to the call's [Receiver]. The lane also tells the [Monitor] whether the
 //     master has answered.

@@ -117,6 +117,9 @@ func (r *Redis) ProbeScript(ctx context.Context, pipe redis.Pipeliner, key strin
 	probe := pipe.EvalSha(ctx, scriptHash, []string{key})
 	info, sent := pipe.Info(ctx), time.Now()
 	return info, func() {
+		if info.Val() != "" {
+			r.dials.note(sent, nil) // the master may die before its first batch
+		}
 		r.inspection.lacksScript.Store(IsAnswer(probe.Err()))
 		if !noConnection(info.Err()) {
 			r.inspection.standalone.Store(isStandalone(info.Val()))

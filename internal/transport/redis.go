@@ -67,6 +67,9 @@ type endpoint struct {
 	// inspection holds the results of inspecting the master.
 	inspection inspection
 
+	// dials decides whether the workers redial outside the pool; see redial.go.
+	dials dialHistory
+
 	// opening counts the connections that fillPool is opening.
 	opening atomic.Int32
 
