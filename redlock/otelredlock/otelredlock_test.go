@@ -206,6 +206,17 @@ func TestTraceRecordsASpanForEachAcquisition(t *testing.T) {
 	assert.LessOrEqual(t, took, time.Since(began))
 }
 
+// A callback would replace the client's default log, and these events have no metric of their own.
+func TestNewKeepsTheDefaultLogOfOutagesAndMasters(t *testing.T) {
+	trace, err := otelredlock.New(nil, nil)
+
+	require.NoError(t, err)
+	assert.Nil(t, trace.Outage)
+	assert.Nil(t, trace.MasterUnfit)
+	assert.Nil(t, trace.MasterWarning)
+	assert.Nil(t, trace.OtherList)
+}
+
 func TestNewWorksWithoutProviders(t *testing.T) {
 	trace, err := otelredlock.New(nil, nil)
 	require.NoError(t, err)
