@@ -46,8 +46,8 @@ type state struct {
 	// answer can read it without the mutex.
 	failures atomic.Int64
 
-	// countsFrom is a boot time. The failure of a batch that was sent earlier does not count, because
-	// it says nothing new.
+	// countsFrom is a boot time. The failure of a batch that was sent earlier does not count. That spaces
+	// the failures, and ignores a slow extension that times out long after the master is back.
 	countsFrom time.Duration
 
 	// cause is the latest failure if the master is down, and nil otherwise.
@@ -69,9 +69,9 @@ func (w *Watcher) Answered(master int) {
 	if w.masters[master].failures.Load() == 0 {
 		return
 	}
-	w.update(master, func(m *state, now time.Duration) {
+	w.update(master, func(m *state) {
 		m.failures.Store(0)
-		m.countsFrom, m.cause = now, nil
+		m.cause = nil
 	})
 }
 
@@ -80,11 +80,11 @@ func (w *Watcher) Failed(master int, sent time.Duration, err error) {
 	if f, ok := errors.AsType[diagnosis.Finding](err); ok && f.Code.Severity() == diagnosis.Unfit {
 		return // the master has answered its check, and is reported as unfit
 	}
-	w.update(master, func(m *state, now time.Duration) {
+	w.update(master, func(m *state) {
 		if sent < m.countsFrom {
 			return
 		}
-		m.countsFrom = max(sent+failureSpacing, now)
+		m.countsFrom = sent + failureSpacing
 		if m.failures.Add(1) >= failuresUntilDown {
 			m.cause = err
 		}
@@ -93,17 +93,16 @@ func (w *Watcher) Failed(master int, sent time.Duration, err error) {
 
 // update applies change to a master's state, and starts a report if one is due. It does nothing once
 // the client is closed, because Close makes requests fail.
-func (w *Watcher) update(master int, change func(m *state, now time.Duration)) {
+func (w *Watcher) update(master int, change func(*state)) {
 	w.link.BeginWork() // before the check, so that no report starts after Close has returned
 	defer w.link.EndWork()
 	if w.link.Closed() {
 		return
 	}
-	now := w.link.Clock.Now().Boot
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	m := &w.masters[master]
-	change(m, now)
+	change(m)
 	if m.needsReport() && !w.reporting {
 		w.reporting = true
 		w.link.RunInBackground(w.reportChanges)
