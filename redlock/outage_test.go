@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -55,6 +57,7 @@ func withSimServers(t *testing.T, masters int, test func(*testing.T, *simServers
 func (s *simServers) open(master int, addr string) *redis.Client {
 	o := s.links[master].Options()
 	o.Addr, o.MaxRetries, o.DialerRetries, o.DialTimeout, o.ContextTimeoutEnabled = addr, -1, 1, time.Second, true
+	o.PoolSize = 1000
 	return open(s.t, *o)
 }
 
@@ -170,6 +173,35 @@ func TestOutageReportsAMasterThatWasDownAtStart(t *testing.T) {
 	})
 }
 
+// A dialLog counts the lines that go-redis logs about the dials of simulated servers, whose errors have
+// no address.
+type dialLog struct{ atomic.Int64 }
+
+func (l *dialLog) Printf(_ context.Context, format string, args ...any) {
+	if strings.Contains(fmt.Sprintf(format, args...), "dial tcp: ") {
+		l.Add(1)
+	}
+}
+
+func TestOutageSinceStartSoonEndsTheLinesOfGoRedis(t *testing.T) {
+	var lines dialLog
+	redis.SetLogger(&lines)
+	defer redis.SetLogger(noLog{})
+	forEachOutage(t, 1, func(t *testing.T, s *simServers, begin func(int) func()) {
+		end := begin(0)
+		client := s.client()
+		require.ErrorIs(t, client.Start(t.Context()), redlock.ErrNoQuorum)
+		lockFor(client, 10*time.Second)
+		lines.Store(0)
+
+		lockFor(client, time.Minute)
+		end()
+
+		assert.NoError(t, client.Do(t.Context(), "other", doNothing, redlock.WithMaxWait(0)), "the first call afterward")
+		assert.Zero(t, lines.Load())
+	})
+}
+
 func TestOutageIsReportedWhateverTheClientDoes(t *testing.T) {
 	uses := map[string]func(context.Context, *simServers, *redlock.Client){
 		"extends": func(ctx context.Context, _ *simServers, client *redlock.Client) {
@@ -264,16 +296,11 @@ func TestOutageIgnoresCallersThatGiveUp(t *testing.T) {
 
 func TestOutageIgnoresAnExhaustedPool(t *testing.T) {
 	withSimServers(t, 1, func(t *testing.T, s *simServers) {
-		pool := s.clients[0].(*redis.Client)
-		for range pool.Options().PoolSize {
-			require.NoError(t, pool.Conn().Ping(t.Context()).Err()) // keeps the connection
-		}
-		client := s.client()
+		// go-redis shares its pools' timers, so a real wait for a connection cannot run in a bubble.
+		s.clients[0].AddHook(failingHook{err: redis.ErrPoolTimeout})
 
-		lockFor(client, 10*time.Second)
+		lockFor(s.client(), 10*time.Second)
 
-		_, err := client.TryAcquire(t.Context(), "lock")
-		require.ErrorContains(t, err, "enlarge the pool")
 		s.reports.assertNewLines(t)
 	})
 }
@@ -300,6 +327,7 @@ func requestsFail(t *testing.T, err error, takes time.Duration) (reports int) {
 		client.Status(t.Context(), "lock")
 		m.clock.Advance(2 * time.Second)
 	}
+	synctest.Wait()
 	return reports
 }
 
@@ -318,9 +346,9 @@ func TestOutageTellsAMasterThatIsDownFromOtherFailures(t *testing.T) {
 		"an unfit master":      {err: redlock.Finding{Code: redlock.FindingReplica, Err: errCaller}},
 	}
 	for name, test := range tests {
-		t.Run(name, func(t *testing.T) {
+		t.Run(name, inBubble(func(t *testing.T) {
 			assert.Equal(t, test.want, requestsFail(t, test.err, test.takes))
-		})
+		}))
 	}
 }
 
@@ -348,13 +376,13 @@ func TestOutageIgnoresFailuresFromBeforeTheMastersReturn(t *testing.T) {
 func TestOutageIsNotReportedAfterClose(t *testing.T) {
 	withSimServers(t, 1, func(t *testing.T, s *simServers) {
 		client := s.client()
+		l := mustAcquire(t, client, "lock")
 		s.servers[0].Stop()
-		lockFor(client, time.Second)
 		require.NoError(t, client.Close())
 
-		for range 10 {
-			client.Status(t.Context(), "lock")
+		for range 5 {
 			time.Sleep(time.Second)
+			require.Error(t, l.Extend(t.Context()))
 		}
 
 		s.reports.assertNewLines(t)
@@ -471,6 +499,7 @@ func TestOutageOfInMemoryMastersIsNotLogged(t *testing.T) {
 		mustFailToAcquire(t, client, "lock", redlock.ErrNoQuorum)
 		m.clock.Advance(2 * time.Second)
 	}
+	require.NoError(t, client.Close()) // waits for any report
 
 	log.assertNewLines(t)
 }

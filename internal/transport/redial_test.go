@@ -131,6 +131,21 @@ func TestRedialKnowsADistantMasterFromItsCheck(t *testing.T) {
 	})
 }
 
+func TestRedialKnowsADistantMasterFromItsRefusal(t *testing.T) {
+	withFixture(t, withLargePool, func(f *fixture) {
+		f.link.SetTrip(redialTimeout / 5)
+		acquire := f.acquirer()
+		start := f.server.Stop()
+		for range 3 {
+			require.Error(f, acquire(false))
+		}
+
+		start()
+
+		assert.NoError(f, acquire(false))
+	})
+}
+
 // A failure of DNS, for example, prevents only new connections.
 func TestRedialSparesRequestsThatHaveAConnection(t *testing.T) {
 	var dialsFail atomic.Bool
