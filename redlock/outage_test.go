@@ -367,7 +367,7 @@ func TestOutageIgnoresFailuresFromBeforeTheMastersReturn(t *testing.T) {
 		s.links[0].Drop()
 		heal()
 		lockFor(client, 2*time.Second)
-		time.Sleep(time.Hour)
+		time.Sleep(ttl)
 
 		s.reports.assertNewLines(t, "a:6379 down", "quorum down", "a:6379 back", "quorum back")
 	})
@@ -382,7 +382,8 @@ func TestOutageIsNotReportedAfterClose(t *testing.T) {
 
 		for range 5 {
 			time.Sleep(time.Second)
-			require.Error(t, l.Extend(t.Context()))
+			require.ErrorIs(t, l.Extend(t.Context()), redlock.ErrNoQuorum)
+			synctest.Wait()
 		}
 
 		s.reports.assertNewLines(t)
