@@ -102,7 +102,8 @@ var namesUsed atomic.Int64
 func newName() string { return fmt.Sprintf("bench:%010d", namesUsed.Add(1)) }
 
 func (c *closers) client(addrs []string, opts ...redlock.Option) (*redlock.Client, error) {
-	defaults := []redlock.Option{redlock.WithTTL(ttl), redlock.WithMasterTimeout(replyTimeout)}
+	quiet := redlock.WithTrace(&redlock.Trace{Outage: func(string, error) {}}) // one benchmark pauses a master
+	defaults := []redlock.Option{redlock.WithTTL(ttl), redlock.WithMasterTimeout(replyTimeout), quiet}
 	client, err := redlock.New(c.open(addrs), append(defaults, opts...)...)
 	if err == nil {
 		c.add(client.Close)
