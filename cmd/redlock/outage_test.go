@@ -49,3 +49,11 @@ func assertClientLogsNoOutage(t *testing.T, opts ...redlock.Option) {
 }
 
 func TestNewClientLogsNoOutage(t *testing.T) { assertClientLogsNoOutage(t) }
+
+func TestRunLogsNoOutage(t *testing.T) {
+	r, _ := dailyRunner(t, "lock")
+	opts, err := r.options()
+	require.NoError(t, err)
+
+	assertClientLogsNoOutage(t, opts...)
+}
