@@ -77,7 +77,7 @@ func TestDoctorShowsARestartedMasterWithoutAVote(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	first := envWith("redis://" + startConfigured(t, "dir "+dir+"\nsave 1 1"))
-	execute(first, "run", "--key=k", longTTL, "true").assertExit(t, 0)
+	execute(first, "run", "--key=k", longTTL, noDelay, "true").assertExit(t, 0)
 	eventually(t, "the server has written a snapshot", func() bool {
 		_, err := os.Stat(filepath.Join(dir, "dump.rdb"))
 		return err == nil
@@ -89,7 +89,8 @@ func TestDoctorShowsARestartedMasterWithoutAVote(t *testing.T) {
 	got.assertExit(t, exitCritical, "restarted without an append-only file", "can vote again in",
 		"set appendonly yes", "--rejoin-delay 0", "only with a guard")
 	assert.NotContains(t, got.stdout, "less than the TTL")
-	execute(env, "run", "--key=k", "--ttl=1h", "--wait=0", "true").assertExit(t, exitNoQuorum)
+	startRedlockWith(t, mergeOutput, env, "run", "--key=k", "--ttl=1h", "--wait=0", "true").
+		skipTo("restarted without an append-only file")
 	execute(env, "doctor", "--ttl=1h", "--rejoin-delay=0").assertExit(t, exitWarning, "less than the TTL")
 	assert.Equal(t, 1, strings.Count(execute(env, "doctor", "--rejoin-delay=1h").stdout, "can vote again in"))
 }
