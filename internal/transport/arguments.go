@@ -158,7 +158,7 @@ func (r *Request) formatAction() string {
 	add(r.SkipBound() > 0, "bound=", strconv.FormatInt(r.SkipBound(), 10))
 	add(r.MinUptime > 0, "min_uptime=", strconv.Itoa(int(r.MinUptime/time.Second)))
 	add(r.Short, "short", "")
-	add(r.Op == OpRevoke && r.Lapsed, "finished", "")
+	add(r.Lapsed && (r.Op == OpRevoke || r.Op == OpRecord), "finished", "")
 	return string(text)
 }
 

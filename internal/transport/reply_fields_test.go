@@ -89,7 +89,7 @@ func TestStringNamesKnownAndUnknownValues(t *testing.T) {
 	const lastOp, lastStatus = OpLook, Ahead
 
 	assert.Equal(t, "look", OpLook.String())
-	assert.Equal(t, "Op(10)", (lastOp + 1).String())
+	assert.Equal(t, "Op(11)", (lastOp + 1).String())
 
 	assert.Equal(t, "ahead", Ahead.String())
 	assert.Equal(t, "Status(5)", (lastStatus + 1).String())

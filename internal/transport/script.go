@@ -23,7 +23,8 @@ var scripts embed.FS
 // operations that need them.
 var scriptFiles = []string{
 	"batch.lua", "keys.lua", "floor.lua", "grant.lua", "plain.lua",
-	"decode.lua", "tickets.lua", "handover.lua", "waiting.lua", "lock.lua", "slots.lua", "readers.lua", "run.lua",
+	"decode.lua", "tickets.lua", "handover.lua", "waiting.lua", "lock.lua", "slots.lua", "readers.lua",
+	"record.lua", "run.lua",
 }
 
 // identifyingFile is the file that identifyingScript adds to the script.

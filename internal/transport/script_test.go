@@ -74,6 +74,7 @@ func TestModelHasEachFunctionOfTheScript(t *testing.T) {
 		"handover.lua": {"handover"},
 		"waiting.lua":  {"waiting"},
 		"slots.lua":    {"slots"},
+		"record.lua":   {"record"},
 		"readers.lua":  {"readers", "waiting"},
 	}
 	luaFunction := regexp.MustCompile(`(?m)^ *(?:local )?function (?:\w+\.)?(\w+)\(`)

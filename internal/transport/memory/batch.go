@@ -94,6 +94,8 @@ func (r *request) run() reply {
 		return r.lastSlot(int(r.Token))
 	case r.Op == transport.OpLook:
 		return r.look(r.Value)
+	case r.Op == transport.OpRecord:
+		return r.record()
 	case r.Slots > 0:
 		return execute(r.Op, slots{r})
 	case r.Op == transport.OpSkip:

@@ -47,7 +47,7 @@ func (s states) noteBatch(batch []transport.Request, replies []transport.Reply) 
 		}
 
 		s.note(kindOf(r)+" error", reply.Err != nil)
-		if hasLease := r.TTL > 0 && r.Op != transport.OpWait; hasLease {
+		if hasLease := r.TTL > 0 && r.Op != transport.OpWait && r.Op != transport.OpRecord; hasLease {
 			s.note(r.Op.String()+" error", reply.Err != nil)
 		}
 		s.note("a key of another type", transport.CauseOf(reply.Err) == transport.CauseWrongType)
@@ -110,6 +110,8 @@ func (s states) assertAllReached(t *testing.T) {
 		s.expect("slot " + result)
 		s.expect("reader " + result)
 	}
+	s.expect("ordinary record done")
+	s.expect("ordinary record held")
 	s.expect("a handover")
 
 	t.Logf("%d states: %v", len(s), s)

@@ -136,6 +136,7 @@ func drawStory(t *rapid.T, in inputs, c *comparison) story {
 	holding := []transport.Op{acquire, acquire, transport.OpConfirm, transport.OpExtend, transport.OpRepair, release}
 	waiting := []transport.Op{acquire, acquire, release, release, wait, wait, wait, transport.OpLeave}
 	revoking := slices.Concat(holding, []transport.Op{transport.OpRevoke, transport.OpRevoke, transport.OpLook, wait})
+	recording := []transport.Op{transport.OpRecord, transport.OpRecord, transport.OpRecord, acquire, release}
 	reader, writer := transport.Kind{Shared: true}, transport.Kind{}
 
 	return story{
@@ -150,7 +151,7 @@ func drawStory(t *rapid.T, in inputs, c *comparison) story {
 			{reader, writer}, {reader, reader, reader, writer}, {reader, writer, {Slots: 3}},
 		}...),
 		clients: pick(t, []int{0, 1, 2, 3}, []int{0, 1, 2, 3}, []int{0, 0, 1}),
-		ops:     pick(t, slices.Concat(holding, waiting), holding, waiting, revoking),
+		ops:     pick(t, slices.Concat(holding, waiting), holding, waiting, revoking, recording),
 		foreign: oneIn(t, 3),
 		marked:  in.markers != nil && oneIn(t, 4),
 	}
@@ -202,6 +203,10 @@ func (s story) request(t *rapid.T) transport.Request {
 	case transport.OpRevoke:
 		finished := !r.Shared && oneIn(t, 4)
 		return transport.RevokeRequest(r.Kind, r.Name, r.Value, finished)
+	case transport.OpRecord:
+		token := pick[transport.Token](t, 9, 10, 1<<53-2, 1<<53-1)
+		value := fmt.Sprintf(`{"token":%d,"client":%d}`, token, client)
+		return transport.RecordRequest(r.Name, value, token, oneIn(t, 2), pick(t, 50*ms, time.Hour))
 	case transport.OpRelease:
 		return withReleaseOptions(t, r, ticket)
 	case transport.OpAcquire:

@@ -18,8 +18,8 @@
 --       default lease, the default retention, and the requested footer ('', 'time' or 'uptime').
 --       ' evictions' may follow the footer's name, and then a list for identify.lua.
 --
--- The operations are acquire, confirm, extend, repair, skip, release, revoke, wait and leave. Each
--- takes a request r with the following fields. Durations are in milliseconds unless noted.
+-- The operations are acquire, confirm, extend, repair, skip, release, revoke, wait, leave and record.
+-- Each takes a request r with the following fields. Durations are in milliseconds unless noted.
 --
 --   op            the operation
 --   name          the lock name
@@ -38,7 +38,7 @@
 --   wake          hand the lock over to the first waiter if it is free
 --   keep          the remainder of the minimum hold
 --   failed        the minimum hold must record that the holder's job has failed
---   finished      the holder being revoked has sent its release
+--   finished      the holder being revoked has sent its release, or the run being recorded has ended
 --   slots, slot   the number of slots, and the requested slot
 --   any_slot      any other slot is acceptable too
 --   reader        the client is a reader
