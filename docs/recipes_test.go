@@ -9,6 +9,7 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+	_ "time/tzdata"
 
 	"github.com/stretchr/testify/assert"
 
@@ -110,20 +111,20 @@ func TestRefillRunsOnceForConcurrentCallers(t *testing.T) {
 func reportFromREADME(
 	ctx context.Context, locks *redlock.Client, sendReport func(context.Context, time.Time) error,
 ) error {
-	return locks.Every(ctx, "lock:report", time.Hour, 0, func(ctx context.Context, due time.Time) error {
-		return sendReport(ctx, due) // on one instance, at most once for each hour
+	return locks.Cron(ctx, "lock:report", "0 3 * * *", time.UTC, func(ctx context.Context, due time.Time) error {
+		return sendReport(ctx, due) // on one instance, at most once for each day's 03:00
 	})
 }
 
-func TestHourlyReportRunsOnOneOfThreeInstances(t *testing.T) {
+func TestDailyReportRunsOnOneOfThreeInstances(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := redlocktest.New(t)
 		time.Sleep(time.Minute)
-		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Hour)
+		ctx, cancel := context.WithTimeout(t.Context(), 3*24*time.Hour)
 		defer cancel()
-		var hours []int
+		var runs []string
 		sendReport := func(_ context.Context, due time.Time) error {
-			hours = append(hours, due.Hour())
+			runs = append(runs, due.Format("Jan 2 15:04"))
 			return nil
 		}
 
@@ -134,19 +135,23 @@ func TestHourlyReportRunsOnOneOfThreeInstances(t *testing.T) {
 		}
 		instances.Wait()
 
-		assert.Equal(t, []int{1, 2, 3}, hours)
+		assert.Equal(t, []string{"Jan 1 03:00", "Jan 2 03:00", "Jan 3 03:00"}, runs)
 	})
 }
 
-func billDaily(ctx context.Context, locks *redlock.Client, bill func(ctx context.Context, due time.Time) error) error {
-	return locks.Every(ctx, "lock:billing", 24*time.Hour, 3*time.Hour, bill, // at 03:00 UTC
+func billOnWeekdays(ctx context.Context, locks *redlock.Client, bill func(ctx context.Context, due time.Time) error) error {
+	zone, err := time.LoadLocation("Europe/Berlin") // import _ "time/tzdata" if your image has no zone data
+	if err != nil {
+		return err
+	}
+	return locks.Cron(ctx, "lock:billing", "30 2 * * mon-fri", zone, bill,
 		redlock.WithAutoExtend(time.Hour)) // cancels a hung run; must exceed the longest one
 }
 
-func TestBillingRunsOnceADay(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) { // the time is midnight UTC on January 1, 2000
+func TestBillingRunsOnceOnEachWeekday(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // the time is midnight UTC on Saturday, January 1, 2000
 		locks := redlocktest.New(t)
-		ctx, cancel := context.WithTimeout(t.Context(), 48*time.Hour)
+		ctx, cancel := context.WithTimeout(t.Context(), 4*24*time.Hour)
 		defer cancel()
 		var runs []string
 		bill := func(_ context.Context, due time.Time) error {
@@ -157,13 +162,39 @@ func TestBillingRunsOnceADay(t *testing.T) {
 		var instances sync.WaitGroup
 		for range 3 {
 			instance := locks.NewClient()
-			instances.Go(func() { billDaily(ctx, instance, bill) })
+			instances.Go(func() { billOnWeekdays(ctx, instance, bill) })
 		}
 		instances.Wait()
 
-		if want := []string{"Jan 1 03:00", "Jan 2 03:00"}; !slices.Equal(runs, want) {
+		if want := []string{"Jan 3 02:30", "Jan 4 02:30"}; !slices.Equal(runs, want) {
 			t.Errorf("the job ran at %q, want %q", runs, want)
 		}
+	})
+}
+
+func billNow(ctx context.Context, locks *redlock.Client, bill func(ctx context.Context, due time.Time) error) error {
+	return locks.Do(ctx, "lock:billing", func(ctx context.Context, _ *redlock.Lock) error {
+		return bill(ctx, time.Now())
+	}, redlock.WithAutoExtend(time.Hour), redlock.WithMaxWait(time.Minute))
+}
+
+func TestBillingByHandDelaysTheScheduledRunButDoesNotReplaceIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const untilMonday = 49*time.Hour + 30*time.Minute // 02:30 in Berlin
+		locks := redlocktest.New(t)
+		ctx, cancel := context.WithTimeout(t.Context(), untilMonday+time.Hour)
+		defer cancel()
+		var starts []string
+		bill := func(context.Context, time.Time) error {
+			starts = append(starts, time.Now().UTC().Format("15:04"))
+			time.Sleep(10 * time.Minute)
+			return nil
+		}
+		time.AfterFunc(untilMonday-5*time.Minute, func() { assert.NoError(t, billNow(ctx, locks.NewClient(), bill)) })
+
+		assert.ErrorIs(t, billOnWeekdays(ctx, locks.Client, bill), context.DeadlineExceeded)
+
+		assert.Equal(t, []string{"01:25", "01:35"}, starts)
 	})
 }
 

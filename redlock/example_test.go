@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"os/signal"
+	"syscall"
 	"testing"
 	"time"
 
@@ -335,8 +337,26 @@ func ExampleClient_Status_watchTheLeader() {
 	// web-2 leads
 }
 
+// Each instance of a service makes this call, and one of them runs the job on the first of each month.
+func ExampleClient_Cron() {
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer stop()
+	locks := redlocktest.New(exampleT{}) // in a service: redlock.Connect(ctx, urls)
+	defer locks.Close()
+	zone, err := time.LoadLocation("America/New_York")
+	if err != nil {
+		log.Fatal(err)
+	}
+
+	err = locks.Cron(ctx, "lock:invoices", "0 6 1 * *", zone, func(_ context.Context, due time.Time) error {
+		fmt.Println("invoices for", due.AddDate(0, -1, 0).Month())
+		return nil
+	}, redlock.WithDrain(5*time.Minute)) // a deploy waits for the run
+	log.Print(err)
+}
+
 // Every instance of a service makes the same call, and one of them runs the job in each period. For a
-// daily job at 03:00 UTC, pass 24*time.Hour and 3*time.Hour.
+// job at 20 minutes past each hour, pass time.Hour and 20*time.Minute.
 func ExampleClient_Every() {
 	ctx, shutDown := context.WithCancel(context.Background())
 	defer shutDown()

@@ -1,9 +1,6 @@
 package redlock
 
 import (
-	"log/slog"
-	"runtime/debug"
-
 	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock/internal/outage"
 )
@@ -16,13 +13,8 @@ func (c *core) watchOutages(masters []transport.Master) {
 	}
 }
 
-// reportOutage calls [Trace].Outage. It logs a panic instead of passing it on, because no caller could
-// recover, and the loss of a spare master would then end the process.
+// reportOutage calls [Trace].Outage.
 func (c *core) reportOutage(master string, err error) {
-	defer func() {
-		if value := recover(); value != nil {
-			slog.Error("redlock: the trace's Outage callback panicked", "panic", value, "stack", string(debug.Stack()))
-		}
-	}()
+	defer logPanic("Outage")
 	firstNonNil(c.settings.trace.Outage, LogTrace(nil).Outage)(master, err)
 }

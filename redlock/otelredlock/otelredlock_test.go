@@ -2,6 +2,7 @@ package otelredlock_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -133,6 +134,34 @@ func TestTraceCountsAStuckLock(t *testing.T) {
 
 		require.ErrorIs(t, err, redlock.ErrHeld)
 		assert.Equal(t, 1, f.measured(t)[series])
+	})
+}
+
+func TestTraceRecordsEachRunOfAJobByItsName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		ctx, cancel := context.WithTimeout(t.Context(), 55*time.Second)
+		defer cancel()
+
+		err := f.locks.Every(ctx, "report", 10*time.Second, 0, func(_ context.Context, due time.Time) error {
+			switch due.Second() {
+			case 20:
+				return errors.New("no such customer")
+			case 30:
+				time.Sleep(21 * time.Second) // past the whole next period
+			}
+			return nil
+		})
+
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		jobs := f.measured(t)
+		maps.DeleteFunc(jobs, func(series string, _ int) bool { return !strings.HasPrefix(series, "redlock.job") })
+		assert.Equal(t, map[string]int{
+			"redlock.job.duration s {redlock.name=report}":                    3,
+			"redlock.job.duration s {error.type=_OTHER,redlock.name=report}":  1,
+			"redlock.job.duration s {error.type=held,redlock.name=report}":    1,
+			"redlock.job.duration s {error.type=not_run,redlock.name=report}": 1,
+		}, jobs)
 	})
 }
 

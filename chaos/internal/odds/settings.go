@@ -80,7 +80,7 @@ func (n Numbers) call(r Row) (call, handling string) {
 			"Call Start, and exit on an error other than redlock.ErrNoQuorum, or if redis.IsAuthError(err)." // a wrong password also matches ErrNoQuorum
 		release = "Release the lock after the job."
 		rejoin  = "If Lead returns an error, log it, wait a second and call Lead again, unless ctx is done or the error is redlock.ErrClosed."
-		every   = "Call it on every instance. For cron expressions, or a period that is not whole seconds up to 31 days, use gocronlock."
+		every   = "Call it on every instance. For a cron expression, use Cron instead. For a period that is not whole seconds, use gocronlock."
 
 		acquireOrSkip = "TryAcquire(ctx, name"
 	)

@@ -21,6 +21,11 @@ func releases(errorType string) string {
 	return fmt.Sprintf(`redlock_hold_duration_seconds_count{error_type=%q}`, errorType)
 }
 
+// runs names the series that counts a job's runs with the given error type.
+func runs(errorType string) string {
+	return fmt.Sprintf(`redlock_job_duration_seconds_count{redlock_name="lock:report",error_type=%q}`, errorType)
+}
+
 // requests names the series that counts a process's requests to one master.
 func requests(process string, master int, operation, outcome string) string {
 	return fmt.Sprintf(`redlock_node_duration_seconds_count{job="shop",instance=%q,`+
@@ -38,6 +43,10 @@ func TestAlertsFireOnceForEachNewFailure(t *testing.T) {
 		releases("lost"):    "LockLost", // after FLUSHALL, if another client has acquired the lock
 		stuck:               "LockStuck",
 		noQuorum:            "NoQuorum",
+		runs("_OTHER"):      "JobFailed",
+		runs("not_run"):     "JobFailed",
+		runs("expired"):     "JobFailed",
+		runs("held"):        "JobFailed",
 	}
 	tests := map[string]struct {
 		values   string
@@ -157,6 +166,9 @@ func TestAlertsIgnoreHarmlessFailures(t *testing.T) {
 			`redlock_attempt_failures_total{error_type="held"}`: "0+60x60",
 			requests("a", 0, "acquire", "refused"):              "0+60x60",
 			releases(""):                                        "0+6x60",
+		},
+		"a job that succeeds": {
+			runs(""): "_x10 1+1x49",
 		},
 		"releases during a short outage": {
 			releases("no_quorum"): "_x10 3x9 6x40",

@@ -14,7 +14,8 @@
 //	plans/    the simulation's plans, one per line
 //	sql/      statements, one per line; internal/suites/sql opens them, because it has the drivers
 //
-// The program in testdata/redisguard is not a fixture. The mixed fleet builds it with both releases.
+// The programs in testdata/job and testdata/redisguard are not fixtures. The mixed fleet builds them with
+// both releases.
 //
 // To add a format, let the commit that introduces it write a sample, and save that in the fitting
 // folder. Then add its check to the table in the test of that folder, which fails until you have.

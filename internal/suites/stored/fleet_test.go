@@ -137,6 +137,42 @@ func TestMixedFleetSharesARedisGuard(t *testing.T) {
 	}
 }
 
+// Each instance runs two periods, so both releases must run some, and hand over to each other.
+func TestMixedFleetRunsEachPeriodOfAJobOnce(t *testing.T) {
+	const instancesPerRelease, periodSeconds = 2, 3
+	urls := masterstest.URLs(takeMasters(t), "")
+	source, err := filepath.Abs("testdata/job/main.go")
+	require.NoError(t, err)
+	last, current := BuildRelease(t, LastRelease, ".", source)+"/main", buildCheckout(t, source)+"/main"
+	ctx := testenv.Bounded(t)
+
+	var mu sync.Mutex
+	var runs []int
+	var instances sync.WaitGroup
+	for _, program := range slices.Repeat([]string{last, current}, instancesPerRelease) {
+		instances.Go(func() {
+			var log strings.Builder
+			cmd := exec.CommandContext(ctx, program, urls...)
+			cmd.Stderr = &log
+			out, err := cmd.Output()
+			assert.NoError(t, err, "%s:\n%s", program, &log)
+			assert.NotContains(t, log.String(), "ERROR", program)
+			var first, second int
+			_, err = fmt.Sscan(string(out), &first, &second)
+			assert.NoError(t, err, program)
+			mu.Lock()
+			defer mu.Unlock()
+			runs = append(runs, first, second)
+		})
+	}
+	instances.Wait()
+
+	slices.Sort(runs)
+	for i, due := range runs {
+		assert.Equal(t, runs[0]+i*periodSeconds, due, "run %d of %v", i, runs)
+	}
+}
+
 // requireSafe checks mutual exclusion and token order in the jobs' log. It returns the number of
 // grants for each role.
 func requireSafe(t *testing.T, log string) (grants map[string]int) {

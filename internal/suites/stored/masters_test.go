@@ -3,6 +3,7 @@
 package stored
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 	"strings"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/jobhold"
+	"github.com/quorumlock/quorumlock/internal/keyspace"
 	"github.com/quorumlock/quorumlock/internal/masters"
 	"github.com/quorumlock/quorumlock/internal/masters/masterstest"
 	"github.com/quorumlock/quorumlock/internal/testenv"
@@ -97,6 +99,7 @@ var keyChecks = map[string]func(k keys){
 		k.assertHeld("report:turn", holder{owner: "billing", token: storedToken})
 	},
 	"87d74040-period-mark.txt":  checkPeriodMark,
+	"unreleased-last-run.txt":   checkLastRun,
 	"e4aef7ed-guarded-hash.txt": checkGuardedHash,
 	"03cc5b51-guarded-hash-with-holder.txt": func(k keys) {
 		resource := fence.NewRedis(k.all[0].Client(), "resource")
@@ -114,6 +117,24 @@ func checkPeriodMark(k keys) {
 	locks := redlocktest.New(k, redlock.WithClock(clock.NewVirtual(time.UnixMicro(storedToken))))
 	go locks.Every(k.ctx, "report", time.Hour, 0, func(context.Context, time.Time) error { return nil })
 	require.Eventually(k, func() bool { return locks.Held(mark) }, time.Minute, time.Millisecond)
+}
+
+// The command reads each field of the record, and the job's next instance finds the run abandoned.
+func checkLastRun(k keys) {
+	stored := k.all[0].Client().Get(k.ctx, "report@last-run").Val()
+	assert.JSONEq(k, stored, keyspace.LastRun([]string{stored}).Request("report", time.Hour).Value)
+
+	ctx, shutDown := context.WithCancel(k.ctx)
+	defer shutDown()
+	var reported error
+	trace := &redlock.Trace{Job: func(_ string, _ time.Time, _ time.Duration, err error) {
+		reported = cmp.Or(reported, err)
+		shutDown()
+	}}
+	err := k.locks.Every(ctx, "report", time.Hour, 0, func(context.Context, time.Time) error { return nil }, redlock.WithTrace(trace))
+	require.ErrorIs(k, err, context.Canceled)
+	require.ErrorIs(k, reported, redlock.ErrExpired)
+	assert.ErrorContains(k, reported, "billing has recorded no result")
 }
 
 func checkGuardedHash(k keys) {

@@ -1,0 +1,146 @@
+package redlock_test
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+// These tests cover a job whose marks are lost or revoked.
+
+// restartEmpty restarts masters one after another, with the manual's pause.
+func (d *distantMasters) restartEmpty(masters ...int) {
+	for _, i := range masters {
+		d.mu.Lock()
+		d.masters[i].RestartEmpty()
+		d.mu.Unlock()
+		time.Sleep(redlock.DefaultTTL + 3*time.Second)
+	}
+}
+
+// serveHourly runs a new instance of an hourly job for the given time.
+func (d *distantMasters) serveHourly(length time.Duration, job periodicJob) {
+	ctx, cancel := context.WithTimeout(d.t.Context(), length)
+	defer cancel()
+	assert.ErrorIs(d.t, d.client().Every(ctx, "job", time.Hour, 0, job), context.DeadlineExceeded)
+}
+
+func TestEveryRepeatsNoPeriodWhoseMarkOneMasterStillHas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		captureDefaultLog(t)
+		d, runs := newDistantMasters(t), 0
+		count := func(context.Context, time.Time) error { runs++; return nil }
+		d.serveHourly(70*time.Minute, count)
+
+		d.restartEmpty(0, 1, 2, 3)
+		d.serveHourly(10*time.Minute, count)
+
+		assert.Equal(t, 1, runs)
+	})
+}
+
+func TestEveryRepeatsNoRunDuringWhichAllMastersLoseTheirData(t *testing.T) {
+	for name, lose := range map[string]func(*distantMasters){
+		"rolling-restart": func(d *distantMasters) { d.restartEmpty(0, 1, 2, 3, 4) },
+		"short-run": func(d *distantMasters) {
+			time.Sleep(100 * time.Millisecond) // the other instance has lost the race, and pauses
+			d.mu.Lock()
+			defer d.mu.Unlock()
+			for _, m := range d.masters {
+				m.Clear()
+			}
+		},
+	} {
+		t.Run(name, inBubble(func(t *testing.T) {
+			captureDefaultLog(t)
+			d, runs := newDistantMasters(t), 0
+			job := func(context.Context, time.Time) error {
+				if runs++; runs == 1 {
+					lose(d)
+				}
+				return nil
+			}
+
+			var instances sync.WaitGroup
+			for range 2 {
+				instances.Go(func() { d.serveHourly(90*time.Minute, job) })
+			}
+			instances.Wait()
+
+			assert.Equal(t, 1, runs)
+		}))
+	}
+}
+
+func TestEveryRunsAPeriodAgainAfterItsMarkIsRevoked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tt := hourlyTimetable(t)
+		tt.call(0, 70*time.Minute)
+		tt.at(75*time.Minute, func() {
+			status, err := tt.Status(t.Context(), "job@2000-01-01T01:00:00Z")
+			assert.NoError(t, err)
+			assert.NoError(t, tt.Revoke(t.Context(), status.Holders))
+		})
+		tt.call(80*time.Minute, 90*time.Minute)
+
+		assert.Equal(t, "1h 1h+20m", tt.finish())
+	})
+}
+
+// No mark can last longer than a year.
+func TestCronRunsAYearlyJobAfterARestartAcrossItsDueTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tt := hourlyTimetable(t)
+		var years []int
+		serve := func(from, to time.Time) {
+			time.Sleep(time.Until(from))
+			ctx, cancel := context.WithDeadline(t.Context(), to)
+			defer cancel()
+			err := tt.NewClient().Cron(ctx, "job", "@yearly", time.UTC, func(_ context.Context, due time.Time) error {
+				years = append(years, due.Year())
+				return nil
+			})
+			require.ErrorIs(t, err, context.DeadlineExceeded)
+		}
+		newYear := func(year int) time.Time { return time.Date(year, time.January, 1, 0, 0, 0, 0, time.UTC) }
+
+		serve(newYear(2004).Add(-time.Hour), newYear(2004).Add(time.Hour))
+		serve(newYear(2005).Add(-2*time.Hour), newYear(2005).Add(-time.Hour)) // the 366th day
+		serve(newYear(2005).Add(time.Hour), newYear(2005).Add(2*time.Hour))
+		serve(newYear(2006).Add(2*time.Hour), newYear(2006).Add(3*time.Hour))
+
+		assert.Equal(t, []int{2004, 2005, 2006}, years)
+	})
+}
+
+func TestEveryWaitsOnlyATenthOfItsPeriodForAStalledMaster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		captureDefaultLog(t)
+		d := newDistantMasters(t)
+		d.stall(4)
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second+time.Second/2)
+		defer cancel()
+		runs := 0
+
+		var instances sync.WaitGroup
+		for range 3 {
+			instances.Go(func() {
+				d.client().Every(ctx, "job", time.Second, 0, func(_ context.Context, due time.Time) error {
+					runs++
+					assert.Less(t, time.Since(due), 500*time.Millisecond)
+					return nil
+				})
+			})
+		}
+		instances.Wait()
+
+		assert.Equal(t, 10, runs)
+	})
+}

@@ -1,0 +1,157 @@
+package redlock
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"runtime/debug"
+	"slices"
+	"time"
+
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/keyspace"
+	"github.com/quorumlock/quorumlock/internal/transport"
+)
+
+const logJobFailed = "redlock: a periodic job failed"
+
+// run calls the job for period p under l, and records and reports its result. The job is canceled when
+// running is done.
+func (s *schedule) run(running context.Context, l, mark *Lock, p period) {
+	start := s.settings.clock.Now()
+	run := keyspace.Run{
+		Result: keyspace.Running, Owner: s.settings.owner, Token: l.Token(), Schedule: s.calendar.String(),
+		Due: p.due, NextDue: p.end, Started: s.mastersTime(start),
+	}
+	s.client.core.Post(new(s.record(p, run))) // nothing may block between the last check and the job's start
+	ctx, cancel := l.Bind(running)
+	defer cancel()
+	stopWatching := s.watchRun(ctx, l, p, start)
+
+	err := errors.New("the job called runtime.Goexit, which also ends its schedule")
+	defer func() {
+		if value := recover(); value != nil {
+			err = fmt.Errorf("panic: %v\n%s", value, debug.Stack())
+		}
+		stopWatching()
+		if lost := l.Err(); lost != nil {
+			err = errors.Join(cmp.Or(err, ErrFinishedLate), lost)
+		} else if err == nil && running.Err() != nil { // many jobs return nil when they are canceled
+			err = fmt.Errorf("the job was still running when the shutdown canceled it: %w", context.Cause(running))
+		}
+		took := s.client.core.Since(start)
+		run.Result, run.TookMS = keyspace.Succeeded, took.Milliseconds()
+		if err != nil {
+			run.Result = keyspace.Failed
+		}
+		// The next holder of the lock must find both.
+		s.ask(context.WithoutCancel(ctx), s.stallLimit(p), append(restoreMark(mark, took), s.record(p, run))...)
+		s.report(slog.LevelError, logJobFailed, p.due, took, err)
+	}()
+	err = withoutOutcome(s.job(ctx, p.due))
+}
+
+// record returns the request that stores the job's record, in period p. Operators read it, and so does the next
+// holder of the job's lock.
+func (s *schedule) record(p period, run keyspace.Run) transport.Request {
+	const afterMark = 7 * 24 * time.Hour
+	r := run.Request(s.name, s.markLife(p)+afterMark)
+	r.Timeout = s.settings.masterTimeout
+	return r
+}
+
+// watchRun reports a run that may hang, until stop is called. Such a run never fails, and keeps every other
+// instance from its turn, so only its own instance can tell.
+func (s *schedule) watchRun(ctx context.Context, l *Lock, p period, start clock.Reading) (stop func()) {
+	stopForLoss := context.AfterFunc(ctx, func() {
+		if lost := l.Err(); lost != nil && !errors.Is(lost, ErrReleased) {
+			slog.Warn("redlock: a periodic job has lost its lock, and must stop", "name", s.name, "due", p.due, errAttr(lost))
+		}
+	})
+	expected := p.length()
+	if limit := s.settings.extendLimit; limit != NoLimit {
+		expected = max(expected, min(limit, MaxTTL)+s.settings.ttl)
+	}
+	watching, cancel := context.WithCancel(context.Background())
+	stopTimer := s.settings.clock.AfterFunc(expected, func() {
+		defer logPanic("Job")
+		for watching.Err() == nil {
+			took := s.client.core.Since(start)
+			s.report(slog.LevelWarn, "redlock: a periodic job has run for a whole period", p.due, took, hungError{took})
+			s.settings.clock.Sleep(watching, max(p.length(), time.Minute))
+		}
+	})
+	return func() {
+		stopForLoss()
+		stopTimer()
+		cancel()
+	}
+}
+
+// A hungError describes a run that delays the next one. It matches [ErrHeld].
+type hungError struct{ took time.Duration }
+
+func (e hungError) Error() string {
+	return fmt.Sprintf("the job is still running after %v, and delays the next run; WithAutoExtend limits a run",
+		e.took.Round(time.Second))
+}
+
+func (hungError) Unwrap() error { return ErrHeld }
+
+// reportAbandoned reports the last run if an earlier holder of the job's lock has left it without a result.
+// The holder of l records that, so that no other caller reports it again.
+func (s *schedule) reportAbandoned(ctx context.Context, l *Lock, p period, last keyspace.Run) {
+	if last.Result != keyspace.Running || last.Token >= l.Token() {
+		return
+	}
+	last.Result = keyspace.Abandoned
+	s.ask(ctx, s.stallLimit(p), s.record(p, last))
+	s.report(slog.LevelError, logJobFailed, last.Due.In(p.due.Location()), 0,
+		fmt.Errorf("%w: %s has recorded no result, so it has died, hangs, or cannot reach the masters", ErrExpired, last.Owner))
+}
+
+// reportOtherSchedule reports a period that was this caller's too, but has run under another schedule.
+func (s *schedule) reportOtherSchedule(p period, last keyspace.Run) {
+	if own := s.calendar.String(); last.Due.Equal(p.due) && last.Schedule != own {
+		s.report(slog.LevelError, "redlock: another schedule has taken a job's period", p.due, 0,
+			fmt.Errorf("%w: %s has the schedule %q, and this call has %q; give each job its own name",
+				ErrNotRun, last.Owner, last.Schedule, own))
+	}
+}
+
+// traceSkipped calls [Trace].Job for the periods that should have run, up to the one that was due at latest.
+// A first deployment has none.
+func (s *schedule) traceSkipped(last keyspace.Run, latest time.Time) {
+	const most = 100
+	first := last.NextDue
+	if first.IsZero() {
+		first = s.calendar.Next(s.mastersTime(s.called))
+	}
+	var skipped []time.Time
+	for due := latest; !due.Before(first) && due.After(s.settled) && len(skipped) < most; due = s.before(due) {
+		skipped = append(skipped, due)
+	}
+	for _, due := range slices.Backward(skipped) {
+		s.trace(due, 0, fmt.Errorf("%w: no instance took the period in time", ErrNotRun))
+	}
+}
+
+// report logs the message if err is not nil, and calls [Trace].Job.
+func (s *schedule) report(level slog.Level, message string, due time.Time, took time.Duration, err error) {
+	if err != nil {
+		attrs := []slog.Attr{slog.String("name", s.name), slog.Time("due", due), errAttr(err)}
+		if due.IsZero() {
+			attrs[1] = slog.Attr{}
+		}
+		slog.LogAttrs(context.Background(), level, message, attrs...)
+	}
+	s.trace(due, took, err)
+}
+
+func (s *schedule) trace(due time.Time, took time.Duration, err error) {
+	if f := s.settings.trace.Job; f != nil {
+		f(s.name, due, took, err)
+	}
+}

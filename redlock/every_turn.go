@@ -1,0 +1,138 @@
+package redlock
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/redlock/internal/calendar"
+)
+
+const (
+	// The pause after a turn that has not settled its period doubles between these bounds.
+	minTurnBackoff, maxTurnBackoff = 250 * time.Millisecond, time.Minute
+
+	// maxLoserPause limits the pause of [schedule.letWinnerStart].
+	maxLoserPause = 500 * time.Millisecond
+)
+
+// A schedule is one call to [Client.Every] or [Client.Cron]. Only the caller's goroutine changes it.
+//
+// The callers of a job take turns under its lock, which keeps runs from overlapping. In its turn, a
+// caller settles the current period: it takes the period's mark (see every_mark.go), or finds that
+// another caller has. Only the mark keeps a period from running twice.
+type schedule struct {
+	client   *Client
+	op, name string // of the call, and of the job
+	calendar calendar.Calendar
+	job      func(ctx context.Context, due time.Time) error
+
+	// opts and settings describe the job's lock.
+	opts     []Option
+	settings *settings
+
+	// called is when the call began.
+	called clock.Reading
+
+	// settled is the period that this caller has last settled, or zero.
+	settled time.Time
+
+	// failing is the last period in which a turn has failed, and backoff is the pause after that turn.
+	failing time.Time
+	backoff time.Duration
+
+	// nextWarning is the earliest time to log a failed turn, on the boot-time clock.
+	nextWarning time.Duration
+}
+
+// takeTurn waits for the job's lock and tries to settle the current period, as long as starting is not done.
+// If the period is this caller's, it runs the job under running. It returns an error only if it cannot get
+// the lock.
+func (s *schedule) takeTurn(starting, running context.Context) error {
+	s.client.core.BeginWork() // Close must leave time for the release
+	defer s.client.core.EndWork()
+	_, err, _ := s.client.do(starting, s.name, func(locked context.Context, l *Lock) error {
+		p := s.current() // the grant has just corrected the estimate of the masters' time
+		if s.isSettled(p) {
+			return nil
+		}
+		mark, err := s.settle(starting, l, p)
+		if err != nil {
+			s.noteFailure(locked, p.due, err)
+			return nil
+		}
+		s.settled = p.due
+		if mark != nil {
+			s.run(running, l, mark, p)
+		}
+		return nil
+	}, append(slices.Clip(s.opts), s.letWinnerStart()))
+	return err
+}
+
+// letWinnerStart returns the option that keeps a caller that loses a period's race out of the winner's
+// way. It needs a turn only in case the winner fails, and after a pause it usually gets one without the
+// cost of waiting in line. Most of the period remains for that turn.
+func (s *schedule) letWinnerStart() Option {
+	now := s.now()
+	left := s.calendar.Next(now).Sub(now)
+	return Option{set: func(lock *settings) { lock.firstPause = min(maxLoserPause, left/4) }}
+}
+
+// noteFailure lengthens the backoff after a turn that has not settled its period. It logs only a
+// period's first failure, and at most one a minute.
+func (s *schedule) noteFailure(ctx context.Context, due time.Time, err error) {
+	if s.failing.Equal(due) {
+		s.backoff = min(2*s.backoff, maxTurnBackoff)
+		return
+	}
+	s.failing, s.backoff = due, minTurnBackoff
+	if now := s.settings.clock.Now().Boot; ctx.Err() == nil && now >= s.nextWarning {
+		s.nextWarning = now + time.Minute
+		slog.Warn("redlock: cannot take a job's period, and tries again", "name", s.name, "due", due, errAttr(err))
+	}
+}
+
+// pause returns the time until the next turn.
+func (s *schedule) pause() time.Duration {
+	now := s.now()
+	switch p := s.periodAt(now); {
+	case s.isSettled(p):
+		return s.calendar.Next(s.settled).Sub(now)
+	case s.failing.Equal(p.due):
+		return min(s.backoff, p.end.Sub(now))
+	}
+	return 0
+}
+
+// isSettled reports whether this caller has settled the period or a later one. It disregards a period
+// that is further ahead than a right clock can be, or a wrong clock would stop the job even after its
+// correction.
+func (s *schedule) isSettled(p period) bool {
+	return !s.settled.Before(p.due) && s.settled.Sub(p.end) <= clockMargin
+}
+
+// A period lasts from one due time of a job to the next.
+type period struct{ due, end time.Time }
+
+func (p period) length() time.Duration { return p.end.Sub(p.due) }
+
+func (p period) contains(t time.Time) bool { return !t.Before(p.due) && t.Before(p.end) }
+
+func (s *schedule) periodAt(t time.Time) period {
+	return period{s.calendar.Last(t), s.calendar.Next(t)}
+}
+
+func (s *schedule) current() period { return s.periodAt(s.now()) }
+
+// before returns the last due time before t.
+func (s *schedule) before(t time.Time) time.Time { return s.calendar.Last(t.Add(-time.Nanosecond)) }
+
+// mastersTime estimates the median of the masters' clocks at a reading of the client's clock.
+func (s *schedule) mastersTime(at clock.Reading) time.Time {
+	return time.UnixMicro(s.client.core.Masters.Time(at)).UTC()
+}
+
+func (s *schedule) now() time.Time { return s.mastersTime(s.settings.clock.Now()) }
