@@ -30,6 +30,12 @@ func TestMutantsForJudgesApplyToTheSource(t *testing.T) {
 	assert.NotEmpty(t, overlayForJudges(t))
 }
 
+func TestMutantsForJobsApplyToTheSource(t *testing.T) {
+	_, err := mutants.ApplySwitched(root, mutants.ForJobs()...)
+
+	require.NoError(t, err)
+}
+
 func TestLuaMutantsApplyToTheScripts(t *testing.T) {
 	all, err := mutants.ForLua(root)
 	require.NoError(t, err)

@@ -42,6 +42,13 @@
 //
 //	go test -v -tags full -run EachJudge ./chaos/internal/mutants
 //
+// # Mutants of scheduled jobs
+//
+// jobs.txt lists wrong variants of Every and Cron. Each names the test of package redlock that catches it,
+// which is usually a case of the property in every_property_test.go:
+//
+//	go test -tags long -run EveryJobMutant ./chaos/internal/mutants
+//
 // # Writing a mutant
 //
 // Each paragraph of all.txt gives a mutant's name, its package, the property that catches it, an

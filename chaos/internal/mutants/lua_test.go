@@ -37,12 +37,12 @@ func TestQuickTestsCatchEveryLuaMutant(t *testing.T) {
 			}
 			binary := binaries[dir]
 			if unmutated[m.Test] == "" {
-				unmutated[m.Test] = runTestOf(t, m, binary)
+				unmutated[m.Test] = runTest(t, binary, dir, m.Test)
 			}
 			require.Contains(t, unmutated[m.Test], "--- PASS: "+m.Test+" ", "without the mutant")
 			t.Parallel()
 
-			out := runTestOf(t, m, binary, m.Env()...)
+			out := runTest(t, binary, dir, m.Test, m.Env()...)
 
 			assert.Contains(t, out, "--- FAIL: "+m.Test+" ", "the mutant was not caught: %s", m.About)
 			assert.Empty(t, crash.FindString(out), "the test must fail by an assertion")
@@ -64,12 +64,12 @@ func buildWithLuaSwitch(t *testing.T, p mutants.ScriptPackage, dir string) (bina
 	return binary
 }
 
-// runTestOf runs the test that m names, and returns its output.
-func runTestOf(t *testing.T, m mutants.LuaMutant, binary string, env ...string) string {
+// runTest runs one test of the package in dir, and returns its output.
+func runTest(t *testing.T, binary, dir, test string, env ...string) string {
 	t.Helper()
-	pattern := "^" + strings.ReplaceAll(regexp.QuoteMeta(m.Test), "/", "$/^") + "$"
+	pattern := "^" + strings.ReplaceAll(regexp.QuoteMeta(test), "/", "$/^") + "$"
 	cmd := exec.CommandContext(t.Context(), binary, "-test.run", pattern, "-test.v", "-test.timeout=5m")
-	cmd.Dir = filepath.Join(root, m.Package.Dir)
+	cmd.Dir = filepath.Join(root, dir)
 	cmd.Env = append(os.Environ(), "GOMAXPROCS=1") // the parallel subtests already use every processor
 	cmd.Env = append(cmd.Env, env...)
 	out, err := cmd.CombinedOutput()

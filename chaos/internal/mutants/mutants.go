@@ -24,10 +24,16 @@ var (
 
 	//go:embed judges.txt
 	forJudges string
+
+	//go:embed jobs.txt
+	forJobs string
 )
 
 // All returns the mutants listed in all.txt.
 func All() []Mutant { return parse(forHunt) }
+
+// ForJobs returns the mutants listed in jobs.txt. Their Caught field names a test of package redlock.
+func ForJobs() []Mutant { return parse(forJobs) }
 
 // ForJudges returns the mutants listed in judges.txt. Their Caught field names a checker in
 // redlock/internal/simtest. Several checkers may share a mutant.
