@@ -146,8 +146,14 @@ func connect(t testing.TB, urls []string, opts ...redlock.Option) (*redlock.Clie
 // proxied returns a proxy in front of each master, and warm go-redis clients that use the proxies.
 func (c *cluster) proxied() (proxies []*proxy.Proxy, clients []redis.UniversalClient) {
 	c.t.Helper()
-	for _, master := range c.masters {
-		p, err := proxy.New(master.Addr())
+	return c.proxiedTo(c.addrs())
+}
+
+// proxiedTo is like proxied, for other addresses that lead to the masters.
+func (c *cluster) proxiedTo(addrs []string) (proxies []*proxy.Proxy, clients []redis.UniversalClient) {
+	c.t.Helper()
+	for _, addr := range addrs {
+		p, err := proxy.New(addr)
 		require.NoError(c.t, err)
 		c.t.Cleanup(func() { require.NoError(c.t, p.Close()) })
 		proxies = append(proxies, p)

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -37,9 +38,12 @@ func TestFullReleaseIsSentAfterEveryRepair(t *testing.T) { releaseDuringRepairs(
 func TestFullAcquireExcludesOthersWithTheRejoinDelay(t *testing.T) {
 	const restarts = 60
 
-	for name, opts := range map[string][]redlock.Option{"the default": nil, "explicit": {redlock.WithRejoinDelay(time.Second)}} {
+	for name, setup := range map[string]restartSetup{
+		"the default": {},
+		"explicit":    {hidesLoss: true, opts: []redlock.Option{redlock.WithRejoinDelay(time.Second)}},
+	} {
 		t.Run(name, func(t *testing.T) {
-			held := holdWhileMastersRestart(t, restarts, nil, opts...)
+			held := holdWhileMastersRestart(t, restarts, nil, setup)
 
 			assert.Empty(t, describeOverlap(held))
 			assert.GreaterOrEqual(t, len(held), restarts/10, "grants during %d restarts", restarts)
@@ -47,14 +51,29 @@ func TestFullAcquireExcludesOthersWithTheRejoinDelay(t *testing.T) {
 	}
 }
 
-// This is the control for the test above: it shows that the restarts can break mutual exclusion.
+// These are the controls for the test above: they show that the restarts can break mutual exclusion.
 func TestFullAcquireAdmitsASecondHolderWithoutTheRejoinDelay(t *testing.T) {
 	const maxRestarts = 600
 	foundOverlap := func(held []holding) bool { return describeOverlap(held) != "" }
 
-	held := holdWhileMastersRestart(t, maxRestarts, foundOverlap, redlock.WithRejoinDelay(0))
+	for name, setup := range map[string]restartSetup{
+		"without the default":  {opts: []redlock.Option{redlock.WithRejoinDelay(0)}},
+		"without the explicit": {hidesLoss: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			held := holdWhileMastersRestart(t, maxRestarts, foundOverlap, setup)
 
-	assert.NotEmpty(t, describeOverlap(held), "none of %d grants overlap, so the restarts prove nothing", len(held))
+			assert.NotEmpty(t, describeOverlap(held), "none of %d grants overlap, so the restarts prove nothing", len(held))
+		})
+	}
+}
+
+type restartSetup struct {
+	opts []redlock.Option
+
+	// hidesLoss keeps the clients from seeing that the masters have no append-only file. The default
+	// delay would otherwise protect the lock, whatever an explicit one does.
+	hidesLoss bool
 }
 
 // A holding is the time between two moments at which a client considered its lock valid.
@@ -96,10 +115,14 @@ func holdForRandomTime(ctx context.Context, l *redlock.Lock, start time.Time) (b
 
 // holdWhileMastersRestart lets five clients compete for a lock, and returns their holdings. It stops after the
 // given number of restarts, or earlier if enough is not nil and returns true.
-func holdWhileMastersRestart(
-	t *testing.T, restarts int, enough func([]holding) bool, opts ...redlock.Option,
-) []holding {
+func holdWhileMastersRestart(t *testing.T, restarts int, enough func([]holding) bool, setup restartSetup) []holding {
 	c := startServers(t, 5)
+	addrs := c.addrs()
+	if setup.hidesLoss {
+		for i, addr := range addrs {
+			addrs[i] = testnet.Serve(t, testnet.RelayHiding(addr, "aof_enabled:"))
+		}
+	}
 	start := time.Now()
 	ctx, stop := context.WithCancel(t.Context())
 	var mu sync.Mutex
@@ -107,11 +130,11 @@ func holdWhileMastersRestart(
 	var running sync.WaitGroup
 
 	for i := range 5 {
-		proxies, clients := c.proxied()
+		proxies, clients := c.proxiedTo(addrs)
 		for _, master := range []int{(i + 3) % 5, (i + 4) % 5} { // client i reaches masters i, i+1 and i+2
 			proxies[master].Cut()
 		}
-		client, err := redlock.New(clients, append(opts, redlock.WithTTL(time.Second))...)
+		client, err := redlock.New(clients, append(setup.opts, redlock.WithTTL(time.Second))...)
 		require.NoError(t, err)
 		closeAtEnd(t, client)
 
