@@ -10,6 +10,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorumlock/quorumlock/internal/fake"
+	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -77,6 +79,29 @@ func TestEveryRepeatsNoRunDuringWhichAllMastersLoseTheirData(t *testing.T) {
 			assert.Equal(t, 1, runs)
 		}))
 	}
+}
+
+// The last master has missed the mark's release, but has the record of the run.
+func TestEveryRepeatsNoPeriodWhoseOnlyMarkWasNeverReleased(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		captureDefaultLog(t)
+		d, runs := newDistantMasters(t), 0
+		last := d.links[4].(*fake.Link)
+		run := last.Run
+		last.Run = func(r *transport.Request) transport.Reply {
+			if r.Op == transport.OpRelease && r.Name == "job@2000-01-01T01:00:00Z" {
+				return transport.Reply{Err: errRequestLost}
+			}
+			return run(r)
+		}
+		count := func(context.Context, time.Time) error { runs++; return nil }
+		d.serveHourly(70*time.Minute, count)
+
+		d.restartEmpty(0, 1, 2, 3)
+		d.serveHourly(10*time.Minute, count)
+
+		assert.Equal(t, 1, runs)
+	})
 }
 
 func TestEveryRunsAPeriodAgainAfterItsMarkIsRevoked(t *testing.T) {

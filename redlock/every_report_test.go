@@ -171,6 +171,20 @@ func TestEveryTracesEachRunAndWhatKeepsItFromRunning(t *testing.T) {
 	}
 }
 
+func TestEveryTracesNoSkippedPeriodInAFirstDeploymentAtADueTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		captureDefaultLog(t)
+		reports, trace := traceJobs()
+		ctx, cancel := context.WithTimeout(t.Context(), 90*time.Minute)
+		defer cancel()
+
+		err := newDistantMasters(t).client().Every(ctx, "job", time.Hour, 0, idleJob, trace)
+
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		assert.Equal(t, "1h ok", reports.String())
+	})
+}
+
 func TestEveryTracesAtMost100SkippedPeriods(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		reports, trace := traceJobs()
@@ -207,8 +221,11 @@ func TestJobWithBadArgumentsIsLoggedAndTraced(t *testing.T) {
 		"period 0s": func(c *redlock.Client) error { return c.Every(t.Context(), "job", 0, 0, idleJob) },
 		"6 fields":  func(c *redlock.Client) error { return c.Cron(t.Context(), "job", "0 0 3 * * *", time.UTC, idleJob) },
 		"is nil":    func(c *redlock.Client) error { return c.Cron(t.Context(), "job", "@daily", nil, idleJob) },
-		"negative": func(c *redlock.Client) error {
+		"drain -1s": func(c *redlock.Client) error {
 			return c.Cron(t.Context(), "job", "@daily", time.UTC, idleJob, redlock.WithDrain(-time.Second))
+		},
+		"not between": func(c *redlock.Client) error {
+			return c.Cron(t.Context(), "job", "@daily", time.UTC, idleJob, redlock.WithDrain(redlock.NoLimit))
 		},
 		"drain": func(c *redlock.Client) error { // without a unit
 			return c.Cron(t.Context(), "job", "@daily", time.UTC, idleJob, redlock.WithDrain(30))

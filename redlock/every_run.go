@@ -127,7 +127,7 @@ func (s *schedule) traceSkipped(last keyspace.Run, latest time.Time) {
 	const most = 100
 	first := last.NextDue
 	if first.IsZero() {
-		first = s.calendar.Next(s.mastersTime(s.called))
+		first = s.calendar.Next(s.waitingSince())
 	}
 	var skipped []time.Time
 	for due := latest; !due.Before(first) && due.After(s.settled) && len(skipped) < most; due = s.before(due) {

@@ -135,4 +135,10 @@ func (s *schedule) mastersTime(at clock.Reading) time.Time {
 	return time.UnixMicro(s.client.core.Masters.Time(at)).UTC()
 }
 
+// waitingSince returns a time by which the call had surely begun. The estimate of the masters' time lags by up
+// to a round trip.
+func (s *schedule) waitingSince() time.Time {
+	return s.mastersTime(s.called).Add(s.client.core.RoundTrip())
+}
+
 func (s *schedule) now() time.Time { return s.mastersTime(s.settings.clock.Now()) }

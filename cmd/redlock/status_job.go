@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/internal/keyspace"
+	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -24,19 +25,27 @@ type lastRun struct {
 const startTime = 2 * time.Second
 
 // readLastRun returns the last run of the job whose lock had the given status a moment ago, or nil if the
-// masters know of none.
-func readLastRun(ctx context.Context, c connections, status redlock.Status) *lastRun {
+// masters know of none. It also returns an error if failed reads leave too few masters to be sure.
+func readLastRun(ctx context.Context, c connections, status redlock.Status) (*lastRun, error) {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout(c...))
 	defer cancel()
-	values := make([]string, len(c))
+	values, errs := make([]string, len(c)), make([]error, len(c))
 	var reading sync.WaitGroup
+	asked := 0
 	for i, master := range status.Slots[0].Masters {
 		if master.State != redlock.StateUnknown { // a master that is down must not cost a second timeout
-			reading.Go(func() { values[i] = c[i].Get(ctx, keyspace.RecordKey(status.Name)).Val() })
+			asked++
+			reading.Go(func() { values[i], errs[i] = c[i].Get(ctx, keyspace.RecordKey(status.Name)).Result() })
 		}
 	}
 	reading.Wait()
-	return newLastRun(keyspace.LastRun(values), status)
+	run := newLastRun(keyspace.LastRun(values), status)
+	// A refusal is an answer: most locks are not jobs, and their users need no access to that key.
+	errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil || transport.IsAnswer(err) })
+	if len(errs) > 0 && asked-len(errs) < status.Quorum {
+		return run, fmt.Errorf("if this lock is a scheduled job's, its last run is uncertain: %w", errs[0])
+	}
+	return run, nil
 }
 
 // newLastRun adds to a record what the status of the job's lock shows. The record must be the newer of the two.

@@ -93,6 +93,26 @@ func TestStatusCombinesTheRecordWithTheLock(t *testing.T) {
 	}
 }
 
+func TestStatusSaysIfItCannotReadTheLastRun(t *testing.T) {
+	t.Parallel()
+	c := startMasters(t, 3)
+	clients, err := (&masterFlags{urls: c.urls()}).dial()
+	require.NoError(t, err)
+	defer clients.close()
+	status := redlock.Status{Name: "report", Quorum: 2, Slots: []redlock.SlotStatus{{Masters: make([]redlock.MasterStatus, 3)}}}
+	for i := range 3 {
+		status.Slots[0].Masters[i].State = redlock.StateFree
+	}
+
+	c.killMaster(0)
+	_, withAQuorum := readLastRun(bounded(t), clients, status)
+	c.killMaster(1)
+	_, without := readLastRun(bounded(t), clients, status)
+
+	require.NoError(t, withAQuorum)
+	assert.ErrorContains(t, without, "its last run is uncertain")
+}
+
 func TestListShowsTheMarksOfAJobOnlyOnRequest(t *testing.T) {
 	t.Parallel()
 	c := startServers(t, 3)
