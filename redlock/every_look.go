@@ -3,6 +3,7 @@ package redlock
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -26,11 +27,14 @@ type markState int
 const (
 	markMissing    markState = iota
 	markUnfinished           // the key may be a failed attempt's, and about to expire
+	markSkipped              // the period is taken for good, without a run
 	markReleased             // the period is taken for good
 )
 
 func markStateOf(reply transport.Reply) markState {
 	switch {
+	case keyspace.IsSkipped(reply.Holder):
+		return markSkipped
 	case keyspace.IsKept(reply.Holder):
 		return markReleased
 	case reply.Holder == "" || transport.IsReservation(reply.Holder):
@@ -80,10 +84,18 @@ func (s *schedule) look(ctx context.Context, p period, previous time.Time) (seen
 			Errors: &multierror.Error{Errors: failures}, kind: ErrNoQuorum,
 		}
 	}
-	if seen.previous == markMissing && seen.current != markReleased {
-		return seen, err
+	if seen.previous != markMissing || seen.current >= markSkipped {
+		return seen, nil
 	}
-	return seen, nil
+	return seen, s.withKeyAdvice(err)
+}
+
+// withKeyAdvice names the job's other keys if err says that the Redis user may not use them.
+func (s *schedule) withKeyAdvice(err error) error {
+	if !transport.DeniesKey(err) {
+		return err
+	}
+	return fmt.Errorf("%w; the user of a job also needs the keys %s@* and {%[2]s@*", err, s.name)
 }
 
 // stallLimit returns how long a turn waits for the masters beyond its quorum, so that a stalled master

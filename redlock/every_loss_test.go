@@ -104,6 +104,29 @@ func TestEveryRepeatsNoPeriodWhoseOnlyMarkWasNeverReleased(t *testing.T) {
 	})
 }
 
+// The new instance cannot tell this from a first deployment, so the one that has waited must report it.
+func TestEveryReportsAPeriodThatANewInstanceSkipsAfterDataLoss(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		captureDefaultLog(t)
+		reports, trace := traceJobs()
+		d := newDistantMasters(t)
+		ctx, cancel := context.WithTimeout(t.Context(), 190*time.Minute)
+		defer cancel()
+		isLate := &redlock.Trace{Acquiring: func(context.Context, string) func(redlock.Token, error) {
+			if time.Now().UTC().Hour() == 2 {
+				d.restartEmpty(0, 1, 2, 3, 4)
+				d.serveHourly(time.Minute, idleJob)
+			}
+			return nil
+		}}
+
+		err := d.client(trace).Every(ctx, "job", time.Hour, 0, idleJob, redlock.WithTrace(isLate))
+
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		assert.Equal(t, "1h ok, 2h skipped, 3h ok", reports.String())
+	})
+}
+
 func TestEveryRunsAPeriodAgainAfterItsMarkIsRevoked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tt := hourlyTimetable(t)

@@ -14,6 +14,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/fake"
+	"github.com/quorumlock/quorumlock/internal/keyspace"
+	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -213,6 +216,45 @@ func TestEverySurvivesACallbackThatPanicsAboutAHungRun(t *testing.T) {
 		assert.Equal(t, "1h", tt.finish())
 		assert.Equal(t, 1, tt.logged("the trace's Job callback panicked"))
 	})
+}
+
+func TestCronMovesTheNextDueTimeOfTheRecordToANewSchedule(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		captureDefaultLog(t)
+		d := newDistantMasters(t)
+		d.serveHourly(70*time.Minute, idleJob)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+
+		require.ErrorIs(t, d.client().Cron(ctx, "job", "0 3 * * mon", time.UTC, idleJob), context.DeadlineExceeded)
+
+		stored := d.links[0].(*fake.Link).Run(new(transport.ValueRequest("job@last-run", "job@last-run"))).Holder
+		last := keyspace.LastRun([]string{stored})
+		assert.Equal(t, keyspace.Succeeded, last.Result)
+		assert.Equal(t, "Jan 1 01:00, Jan 3 03:00", last.Due.Format("Jan 2 15:04, ")+last.NextDue.Format("Jan 2 15:04"))
+	})
+}
+
+func TestEveryNamesTheKeysThatItsUserLacks(t *testing.T) {
+	for want, patterns := range map[string]string{
+		"cannot take a job's period": "~job ~{job}*",
+		"cannot record a job's run":  "~job ~{job}* ~job@2* ~{job@2*",
+	} {
+		t.Run(want, func(t *testing.T) {
+			log, c := captureDefaultLog(t), startServers(t, 1)
+			c.run("ACL SETUSER jobs on >secret &* +@all ~quorumlock:* " + patterns)
+			ctx, cancel := context.WithCancel(bounded(t))
+			client := c.connectAs("jobs:secret")
+			var serving sync.WaitGroup
+			defer serving.Wait()
+			defer cancel()
+
+			serving.Go(func() { assert.ErrorIs(t, client.Every(ctx, "job", time.Second, 0, idleJob), context.Canceled) })
+
+			eventually(t, "the warning", func() bool { return strings.Contains(logText(log), want) })
+			assert.Contains(t, logText(log), "also needs the keys job@* and {job@*")
+		})
+	}
 }
 
 // A go statement drops the call's result.

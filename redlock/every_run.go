@@ -38,8 +38,8 @@ func (s *schedule) run(running context.Context, l, mark *Lock, p period) {
 		stopWatching()
 		if lost := l.Err(); lost != nil {
 			err = errors.Join(cmp.Or(err, ErrFinishedLate), lost)
-		} else if err == nil && running.Err() != nil { // many jobs return nil when they are canceled
-			err = fmt.Errorf("the job was still running when the shutdown canceled it: %w", context.Cause(running))
+		} else if running.Err() != nil { // even after nil, which many jobs return when they are canceled
+			err = fmt.Errorf("%w; the shutdown has canceled the job, see WithDrain", cmp.Or(err, context.Cause(running)))
 		}
 		took := s.client.core.Since(start)
 		run.Result, run.TookMS = keyspace.Succeeded, took.Milliseconds()
@@ -47,7 +47,8 @@ func (s *schedule) run(running context.Context, l, mark *Lock, p period) {
 			run.Result = keyspace.Failed
 		}
 		// The next holder of the lock must find both.
-		s.ask(context.WithoutCancel(ctx), s.stallLimit(p), append(restoreMark(mark, took), s.record(p, run))...)
+		writes := append([]transport.Request{s.record(p, run)}, restoreMark(mark, took)...)
+		s.warnIfRefused(p, s.ask(context.WithoutCancel(ctx), s.stallLimit(p), writes...))
 		s.report(slog.LevelError, logJobFailed, p.due, took, err)
 	}()
 	err = withoutOutcome(s.job(ctx, p.due))
@@ -60,6 +61,15 @@ func (s *schedule) record(p period, run keyspace.Run) transport.Request {
 	r := run.Request(s.name, s.markLife(p)+afterMark)
 	r.Timeout = s.settings.masterTimeout
 	return r
+}
+
+// warnIfRefused takes each master's replies, of which the first is for a record, and warns if none has stored
+// it, and one has answered with an error. Unlike an outage, nothing else would show it.
+func (s *schedule) warnIfRefused(p period, replies [][]transport.Reply) {
+	stored := slices.ContainsFunc(replies, func(r []transport.Reply) bool { return r[0].Err == nil })
+	if i := slices.IndexFunc(replies, func(r []transport.Reply) bool { return transport.IsAnswer(r[0].Err) }); i >= 0 && !stored {
+		s.warn("redlock: cannot record a job's run", p.due, s.withKeyAdvice(replies[i][0].Err))
+	}
 }
 
 // watchRun reports a run that may hang, until stop is called. Such a run never fails, and keeps every other
@@ -90,34 +100,38 @@ func (s *schedule) watchRun(ctx context.Context, l *Lock, p period, start clock.
 	}
 }
 
-// A hungError describes a run that delays the next one. It matches [ErrHeld].
+// A hungError describes a run that has outlasted its period. It matches [ErrHeld].
 type hungError struct{ took time.Duration }
 
 func (e hungError) Error() string {
-	return fmt.Sprintf("the job is still running after %v, and delays the next run; WithAutoExtend limits a run",
-		e.took.Round(time.Second))
+	return fmt.Sprintf("the job is still running after %v, so it may hang", e.took.Round(time.Second))
 }
 
 func (hungError) Unwrap() error { return ErrHeld }
 
 // reportAbandoned reports the last run if an earlier holder of the job's lock has left it without a result.
 // The holder of l records that, so that no other caller reports it again.
-func (s *schedule) reportAbandoned(ctx context.Context, l *Lock, p period, last keyspace.Run) {
+func (s *schedule) reportAbandoned(ctx context.Context, l *Lock, p period, last *keyspace.Run) {
 	if last.Result != keyspace.Running || last.Token >= l.Token() {
 		return
 	}
 	last.Result = keyspace.Abandoned
-	s.ask(ctx, s.stallLimit(p), s.record(p, last))
+	s.ask(ctx, s.stallLimit(p), s.record(p, *last))
 	s.report(slog.LevelError, logJobFailed, last.Due.In(p.due.Location()), 0,
 		fmt.Errorf("%w: %s has recorded no result, so it has died, hangs, or cannot reach the masters", ErrExpired, last.Owner))
 }
 
-// reportOtherSchedule reports a period that was this caller's too, but has run under another schedule.
-func (s *schedule) reportOtherSchedule(p period, last keyspace.Run) {
-	if own := s.calendar.String(); last.Due.Equal(p.due) && last.Schedule != own {
+// reportLostPeriod is for a caller that has waited for p, and finds it taken. It reports if its job has not
+// run in that period, and no other caller can have said so.
+func (s *schedule) reportLostPeriod(p period, seen sight) {
+	switch last, own := seen.last, s.calendar.String(); {
+	case last.Due.Equal(p.due) && last.Schedule != own:
 		s.report(slog.LevelError, "redlock: another schedule has taken a job's period", p.due, 0,
 			fmt.Errorf("%w: %s has the schedule %q, and this call has %q; give each job its own name",
 				ErrNotRun, last.Owner, last.Schedule, own))
+	case seen.current == markSkipped && last.Result == "":
+		s.report(slog.LevelError, "redlock: a new instance has skipped a job's period", p.due, 0,
+			fmt.Errorf("%w: the masters knew of no earlier period, as after data loss", ErrNotRun))
 	}
 }
 

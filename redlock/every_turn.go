@@ -43,7 +43,7 @@ type schedule struct {
 	failing time.Time
 	backoff time.Duration
 
-	// nextWarning is the earliest time to log a failed turn, on the boot-time clock.
+	// nextWarning is the earliest time for the next line of warn, on the boot-time clock.
 	nextWarning time.Duration
 }
 
@@ -82,16 +82,23 @@ func (s *schedule) letWinnerStart() Option {
 }
 
 // noteFailure lengthens the backoff after a turn that has not settled its period. It logs only a
-// period's first failure, and at most one a minute.
+// period's first failure.
 func (s *schedule) noteFailure(ctx context.Context, due time.Time, err error) {
 	if s.failing.Equal(due) {
 		s.backoff = min(2*s.backoff, maxTurnBackoff)
 		return
 	}
 	s.failing, s.backoff = due, minTurnBackoff
-	if now := s.settings.clock.Now().Boot; ctx.Err() == nil && now >= s.nextWarning {
+	if ctx.Err() == nil {
+		s.warn("redlock: cannot take a job's period, and tries again", due, err)
+	}
+}
+
+// warn logs a problem with the masters, but at most one a minute.
+func (s *schedule) warn(message string, due time.Time, err error) {
+	if now := s.settings.clock.Now().Boot; now >= s.nextWarning {
 		s.nextWarning = now + time.Minute
-		slog.Warn("redlock: cannot take a job's period, and tries again", "name", s.name, "due", due, errAttr(err))
+		slog.Warn(message, "name", s.name, "due", due, errAttr(err))
 	}
 }
 

@@ -26,6 +26,14 @@ func JobOfMark(name string) (job string, ok bool) {
 	return job, err == nil && MarkName(job, due) == name
 }
 
+// SkippedOwner is the owner of a mark that was taken without a run, as in a first deployment.
+const SkippedOwner = "no instance (skipped)"
+
+// IsSkipped reports whether value is a released mark of [SkippedOwner].
+func IsSkipped(value string) bool {
+	return strings.HasSuffix(value, " "+SkippedOwner+transport.KeptSuffix)
+}
+
 // RecordKey returns the key that holds a job's last [Run].
 func RecordKey(job string) string { return job + "@last-run" }
 

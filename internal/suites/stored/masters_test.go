@@ -123,6 +123,7 @@ func checkPeriodMark(k keys) {
 func checkLastRun(k keys) {
 	stored := k.all[0].Client().Get(k.ctx, "report@last-run").Val()
 	assert.JSONEq(k, stored, keyspace.LastRun([]string{stored}).Request("report", time.Hour).Value)
+	assert.True(k, keyspace.IsSkipped(k.all[0].Client().Get(k.ctx, "report@2223-07-05T14:00:00Z").Val()))
 
 	ctx, shutDown := context.WithCancel(k.ctx)
 	defer shutDown()
