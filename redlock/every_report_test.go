@@ -72,6 +72,7 @@ func TestEveryTracesEachRunAndWhatKeepsItFromRunning(t *testing.T) {
 			return nil
 		}
 	}
+	slowRetry := redlock.WithRetry(s, 10*s) // an outage of hours would take 100,000 attempts
 	tests := map[string]struct {
 		plan func(*timetable)
 		want string
@@ -93,11 +94,15 @@ func TestEveryTracesEachRunAndWhatKeepsItFromRunning(t *testing.T) {
 			want: "1h ok, 2h skipped, 3h skipped, 4h ok",
 		},
 		"an outage of two periods": {
-			plan: func(tt *timetable) { tt.call(0, 270*m); tt.call(0, 270*m); tt.outage(119*m, 241*m) },
+			plan: func(tt *timetable) {
+				tt.call(0, 270*m, slowRetry)
+				tt.call(0, 270*m, slowRetry)
+				tt.outage(119*m, 241*m)
+			},
 			want: "1h ok, 2h skipped, 3h skipped, 4h ok", logs: logsMissed,
 		},
 		"an outage before the first run": {
-			plan: func(tt *timetable) { tt.outage(58*m, 121*m); tt.call(59*m, 130*m) },
+			plan: func(tt *timetable) { tt.outage(58*m, 121*m); tt.call(59*m, 130*m, slowRetry) },
 			want: "1h skipped, 2h ok", logs: logsMissed,
 		},
 		"a mark whose process has died": {
@@ -211,7 +216,7 @@ func TestEverySurvivesACallbackThatPanicsAboutAHungRun(t *testing.T) {
 		}}))
 		tt.job = sleepingJob(61 * time.Minute)
 
-		tt.call(0, 121*time.Minute)
+		tt.call(0, 2*time.Hour+50*time.Second) // ends before the run does, so that no second one starts
 
 		assert.Equal(t, "1h", tt.finish())
 		assert.Equal(t, 1, tt.logged("the trace's Job callback panicked"))
