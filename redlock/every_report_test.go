@@ -158,7 +158,8 @@ func TestEveryTracesEachRunAndWhatKeepsItFromRunning(t *testing.T) {
 		"a new schedule in a deploy": {
 			plan: func(tt *timetable) {
 				tt.call(0, 130*m)
-				tt.at(130*m, func() { tt.period = 2 * h; tt.call(131*m, 250*m) })
+				tt.period = 2 * h
+				tt.call(131*m, 250*m)
 			},
 			want: "1h ok, 2h ok, 4h ok",
 		},
