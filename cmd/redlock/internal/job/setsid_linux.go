@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// waitForChild returns a child that has exited or stopped, and reaps it if it has exited. If there
-// is no such child, the returned ID is not positive.
+// waitForChild returns a child that has exited or stopped, and reaps it if it has exited. If no
+// child has done either, c.pid is 0 or -1.
 func waitForChild(command int) (c child, err error) {
 	// Only peek at first, because reaping a process removes it from /proc.
 	var info unix.Siginfo
