@@ -8,7 +8,8 @@
 //   - lease_test.go: at most one client considers the lock valid;
 //   - rejoin_test.go: the same, when masters lose their data and then have no vote for a while, by
 //     default or with a rejoin delay;
-//   - token_test.go: any two grants have different tokens, and a later grant has the larger one;
+//   - token_test.go: any two grants have different tokens, and a later grant has the larger one, also
+//     in relays;
 //   - expiry_test.go: the same on the single master that two quorums share, when counters expire;
 //   - faulty_test.go, faulty_token_test.go: both guarantees on up to seven masters, some of which
 //     reply arbitrarily;

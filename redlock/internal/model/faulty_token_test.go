@@ -113,7 +113,7 @@ func (r roundReplies) withCounter(n uint8) transport.Reply {
 func (s *faultyTokens) ask(c int) bool {
 	const proposal = 1
 	t := tokens{clients: s.clients}
-	asked := t.ask(c, proposal)
+	asked := t.ask(c, proposal, noSpare)
 	s.clients = t.clients
 	return asked
 }
@@ -194,7 +194,7 @@ func (s *faultyTokens) take(c int, step vote.Step) bool {
 	return true
 }
 
-func (s faultyTokens) violation() string { return tokens{clients: s.clients}.violation() }
+func (s faultyTokens) violation() string { return tokens{clients: s.clients}.violation(noTokenDefect) }
 
 func (s faultyTokens) canonical() faultyTokens {
 	sortBy(s.masters[:], func(m tokenMaster) uint64 { return packed(m.holder, m.counter, m.replies[0], m.replies[1]) })

@@ -24,7 +24,7 @@ func TestFullRejoinDelayKeepsOneHolder(t *testing.T) {
 }
 
 func TestFullTokensAreUniqueAndOrdered(t *testing.T) {
-	requireSafe(t, newTokens(tokenBounds{clients: 2, maxCounter: 4}, noTokenDefect))
+	requireSafe(t, newTokens(tokenBounds{clients: 2, maxCounter: 4, maxSpare: 1}, noTokenDefect)) // two tokens each
 
 	// With three clients and a counter of 3, the states would need more than 6 GB.
 	requireSafe(t, newTokens(tokenBounds{clients: 3, maxCounter: 2}, noTokenDefect))

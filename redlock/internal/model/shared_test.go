@@ -167,7 +167,7 @@ func (*sharing) expireToken(m *sharingMaster) bool {
 func (s *sharing) ask(c int) bool {
 	const noProposal = 0
 	plain := tokens{clients: s.clients}
-	ok := plain.ask(c, noProposal)
+	ok := plain.ask(c, noProposal, noSpare)
 	s.clients = plain.clients
 	return ok
 }

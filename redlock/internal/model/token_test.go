@@ -12,6 +12,7 @@ import (
 // This file models how clients get fencing tokens from three masters. A master that grants the lock
 // increments its counter and replies with it. From the replies of a majority, the client either
 // accepts a token at once, or first confirms it, by asking the masters to raise their counters to it.
+// A client that has booked callers for a relay also uses that many spare tokens below its own.
 //
 // The search tries the steps of newTokens in every order, and calls violation on each state. A method
 // that is a step changes the state, and reports whether the step is possible. Throughout, c is a
@@ -21,10 +22,10 @@ import (
 // token is smaller. This holds although keys vanish at any time, and without any clock. The model
 // assumes that no master loses its counter.
 func TestTokensAreUniqueAndOrdered(t *testing.T) {
-	requireSafe(t, newTokens(tokenBounds{clients: 2, maxCounter: 3}, noTokenDefect))
+	requireSafe(t, newTokens(tokenBounds{clients: 2, maxCounter: 3, maxSpare: 1}, noTokenDefect))
 }
 
-// The search finds equal tokens as soon as one rule is missing.
+// The search finds equal or falling tokens as soon as one rule is missing.
 func TestTokensNeedEachRule(t *testing.T) {
 	tests := []struct {
 		name   string
@@ -35,10 +36,14 @@ func TestTokensNeedEachRule(t *testing.T) {
 		{name: "an acquire does not increment the counter", defect: acquireDoesNotCount},
 		{name: "the largest counter is the token, without a confirmation", defect: noConfirmation},
 		{name: "a client repairs before it has its token", defect: repairBeforeToken},
+		{name: "a master does not count the spare tokens", defect: acquireIgnoresSpare},
+		{name: "the spare tokens lie above the counter", defect: spareAboveCounter},
+		{name: "a later round asks for more spare tokens than the first", defect: spareGrows},
+		{name: "a caller that arrives after the attempt has begun gets a spare token", defect: latecomerJoins},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			requireCounterexample(t, newTokens(tokenBounds{clients: 2, maxCounter: 3}, tt.defect))
+			requireCounterexample(t, newTokens(tokenBounds{clients: 2, maxCounter: 3, maxSpare: 1}, tt.defect))
 		})
 	}
 }
@@ -53,12 +58,20 @@ const (
 	acquireDoesNotCount
 	noConfirmation
 	repairBeforeToken
+	acquireIgnoresSpare
+	spareAboveCounter
+	spareGrows
+	latecomerJoins
 )
+
+// noSpare is the number of spare tokens of a client that has booked no caller.
+const noSpare = 0
 
 // tokenBounds limits the size of the model.
 type tokenBounds struct {
 	clients    int // up to maxClients
 	maxCounter int // the search leaves out states in which a master counts beyond this; up to 7
+	maxSpare   int // the most callers that a client books for a relay
 }
 
 // tokens is one state of the model. As in the model of the lease, each client acquires the lock
@@ -80,6 +93,7 @@ type tokenMaster struct {
 type tokenClient struct {
 	phase     tokenPhase
 	proposal  uint8 // its acquire raises a counter to at least this value
+	spare     uint8 // its acquire adds this much more to a counter
 	token     uint8 // granted, or to be confirmed
 	confirmed uint8 // bit n: the client has sent a confirmation of n
 	before    uint8 // bit c: client c had its lock before this client asked
@@ -97,7 +111,8 @@ const (
 
 // newTokens returns the model of clients that each acquire the lock and choose a token.
 func newTokens(b tokenBounds, defect tokenDefect) *machine[tokens] {
-	m := &machine[tokens]{violation: tokens.violation, canonical: tokens.canonical}
+	m := &machine[tokens]{canonical: tokens.canonical}
+	m.violation = func(s tokens) string { return s.violation(defect) }
 	for i := range masterCount {
 		m.add(func(s *tokens) bool { return s.vanish(i) }, "the key vanishes from %s", masterName(i))
 	}
@@ -105,8 +120,16 @@ func newTokens(b tokenBounds, defect tokenDefect) *machine[tokens] {
 	for c := range b.clients {
 		name := clientName(c)
 		for _, proposal := range []uint8{1, 2} {
-			m.add(func(s *tokens) bool { return s.ask(c, proposal) },
-				"%s sends an acquire that proposes %d", name, proposal)
+			for spare := range uint8(b.maxSpare + 1) {
+				m.add(func(s *tokens) bool { return s.ask(c, proposal, spare) },
+					"%s sends an acquire that proposes %d, with %d spare tokens", name, proposal, spare)
+			}
+		}
+		switch defect {
+		case spareGrows:
+			m.add(func(s *tokens) bool { return s.bookAgain(c) }, "%s books a caller, and asks again", name)
+		case latecomerJoins:
+			m.add(func(s *tokens) bool { return s.admitLatecomer(c) }, "a new caller of %s replaces a booked one", name)
 		}
 		for i := range masterCount {
 			addTokenRequests(m, c, i, uint8(b.maxCounter), defect)
@@ -162,19 +185,42 @@ func (s *tokens) vanish(i int) bool {
 }
 
 // ask makes client c send its acquire, and records which clients were granted the lock before.
-func (s *tokens) ask(c int, proposal uint8) bool {
+func (s *tokens) ask(c int, proposal, spare uint8) bool {
 	client := &s.clients[c]
 	if client.phase != waiting {
 		return false
 	}
 
-	client.phase, client.proposal = asking, proposal
+	client.phase, client.proposal, client.spare = asking, proposal, spare
+	s.noteEarlierGrants(c)
+	return true
+}
+
+// noteEarlierGrants records which other clients have their locks when a caller of client c asks.
+func (s *tokens) noteEarlierGrants(c int) {
 	for other := range s.clients {
-		if s.clients[other].phase == granted {
-			client.before |= 1 << other
+		if other != c && s.clients[other].phase == granted {
+			s.clients[c].before |= 1 << other
 		}
 	}
+}
+
+// bookAgain is the step of the defect spareGrows.
+func (s *tokens) bookAgain(c int) bool {
+	client := &s.clients[c]
+	if client.phase != asking || client.spare > 0 {
+		return false
+	}
+
+	client.spare++
+	s.endRound(c)
 	return true
+}
+
+// admitLatecomer is the step of the defect latecomerJoins.
+func (s *tokens) admitLatecomer(c int) bool {
+	s.noteEarlierGrants(c)
+	return s.clients[c].spare > 0
 }
 
 // acquire runs the client's acquire on a master.
@@ -188,6 +234,9 @@ func (s *tokens) acquire(c, i int, replyLost bool, defect tokenDefect) bool {
 		m.set(c)
 		if defect != acquireDoesNotCount {
 			m.counter++
+		}
+		if defect != acquireIgnoresSpare {
+			m.counter += client.spare
 		}
 		m.counter = max(m.counter, client.proposal)
 	}
@@ -289,22 +338,33 @@ func (m *tokenMaster) reply(c int, currentRound, replyLost bool) bool {
 }
 
 // violation describes two tokens that are equal or out of order, or returns "" if there are none.
-func (s tokens) violation() string {
+func (s tokens) violation(defect tokenDefect) string {
 	for b, second := range s.clients {
 		for a, first := range s.clients {
 			if a == b || first.phase != granted || second.phase != granted {
 				continue
 			}
-			switch {
-			case first.token == second.token:
-				return fmt.Sprintf("%s and %s both have token %d", clientName(b), clientName(a), first.token)
-			case hasBit(second.before, a) && first.token > second.token:
+			leastOfA, mostOfA := first.tokenRange(defect)
+			leastOfB, mostOfB := second.tokenRange(defect)
+			switch shared := max(leastOfA, leastOfB); {
+			case shared <= min(mostOfA, mostOfB):
+				return fmt.Sprintf("%s and %s both have token %d", clientName(b), clientName(a), shared)
+			case hasBit(second.before, a) && mostOfA > leastOfB:
 				return fmt.Sprintf("%s has token %d, and %s, which asked later, has token %d",
-					clientName(a), first.token, clientName(b), second.token)
+					clientName(a), mostOfA, clientName(b), leastOfB)
 			}
 		}
 	}
 	return ""
+}
+
+// tokenRange returns the tokens of the client's first and last caller.
+func (c tokenClient) tokenRange(defect tokenDefect) (least, most int) {
+	token, spare := int(c.token), int(c.spare)
+	if defect == spareAboveCounter {
+		return token, token + spare
+	}
+	return token - spare, token
 }
 
 // canonical sorts the masters, so that the search skips states that differ only in their order.
