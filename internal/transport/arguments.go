@@ -78,7 +78,7 @@ func (m *Masters) prepare(r *Request) {
 		r.key = SlotKey(r.Name, int(r.Slot))
 		r.counterKey = CounterKey(r.key)
 	}
-	plain := kind == (Kind{}) && r.Ticket == "" && r.Keep == 0 && r.Bound == 0
+	plain := kind == (Kind{}) && r.Ticket == "" && r.Keep == 0 && r.Bound == 0 && r.Spare == 0
 	switch {
 	case plain && r.Op == OpAcquire: // the action is just the token
 	case plain && r.Op == OpRelease:
@@ -142,6 +142,7 @@ func (r *Request) formatAction() string {
 		}
 	}
 	add(r.Op.hasToken(), "", strconv.FormatInt(r.Token, 10))
+	add(r.Spare > 0, "spare=", strconv.Itoa(int(r.Spare)))
 	add(r.Ticket != "", "ticket=", r.Ticket)
 	add(r.Op == OpWait && r.TTL > 0, "limit=", milliseconds(r.TTL))
 	add(r.Op == OpWait && r.Token > 0, "time=", strconv.FormatInt(r.Token, 10))

@@ -129,6 +129,20 @@ func TestScriptAdvancesTheCounterForEachGrant(t *testing.T) {
 			changes: keys{held("mine", lease), counter(token + 6)},
 		},
 		{
+			name:    "spare tokens that fit below the proposal",
+			given:   keys{counter(token - 4)},
+			batch:   requests{{Op: acquire, Spare: 3}},
+			want:    "done token",
+			changes: keys{held("mine", lease), counter(token)},
+		},
+		{
+			name:    "spare tokens that do not fit below the proposal",
+			given:   keys{counter(token - 3)},
+			batch:   requests{{Op: acquire, Spare: 3}},
+			want:    "done token+1",
+			changes: keys{held("mine", lease), counter(token + 1)},
+		},
+		{
 			name:    "a proposal far behind the clock",
 			batch:   requests{{Op: acquire, Token: now - 2*second - 1}},
 			want:    "done now",

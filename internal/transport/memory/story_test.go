@@ -212,6 +212,9 @@ func (s story) request(t *rapid.T) transport.Request {
 	case transport.OpAcquire:
 		r.Ticket = pick(t, "", ticket)
 		r.Joins = r.Shared && oneIn(t, 3)
+		if isOrdinary := r.Kind == (transport.Kind{}); isOrdinary && oneIn(t, 3) {
+			r.Spare = pick[uint8](t, 1, 15)
+		}
 		r.Bound = pick(t, 0, 0, s.now.UnixMicro(), s.now.UnixMicro()+1)
 	case transport.OpExtend:
 		r.Short = oneIn(t, 2)

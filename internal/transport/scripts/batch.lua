@@ -29,6 +29,7 @@
 --   value         the value that identifies the holder; never reused after its release
 --   token         the fencing token; for acquire, a proposal, or 0 to count without a clock
 --   token_digits  the token as a string
+--   spare         how many tokens just below the new counter an acquire also takes
 --   lease         the TTL of the lock key
 --   retention     the TTL of the counter; 0 means that it never expires
 --   ticket        the client's place in line

@@ -76,7 +76,8 @@ if now then -- set whenever the batch contains a token
     if counter_err then return counter_err end
     if holder == r.value then return format_int(counted) end -- a duplicate request
 
-    local line, err = set_counter(r, next_counter(counted, r.token, r.earliest))
+    local last_spare = counted + (r.spare or 0)
+    local line, err = set_counter(r, next_counter(last_spare, r.token, r.earliest))
     if err then return err end
     err = set(r.key, r.value, 'PX', r.lease)
     if err then return err end
