@@ -30,8 +30,8 @@ func TestMutantsForJudgesApplyToTheSource(t *testing.T) {
 	assert.NotEmpty(t, overlayForJudges(t))
 }
 
-func TestMutantsForJobsApplyToTheSource(t *testing.T) {
-	_, err := mutants.ApplySwitched(root, mutants.ForJobs()...)
+func TestMutantsForNamedTestsApplyToTheSource(t *testing.T) {
+	_, err := mutants.ApplySwitched(root, slices.Concat(mutants.ForJobs(), mutants.ForRelays())...)
 
 	require.NoError(t, err)
 }

@@ -27,6 +27,9 @@ var (
 
 	//go:embed jobs.txt
 	forJobs string
+
+	//go:embed relays.txt
+	forRelays string
 )
 
 // All returns the mutants listed in all.txt.
@@ -34,6 +37,10 @@ func All() []Mutant { return parse(forHunt) }
 
 // ForJobs returns the mutants listed in jobs.txt. Their Caught field names a test of package redlock.
 func ForJobs() []Mutant { return parse(forJobs) }
+
+// ForRelays returns the mutants listed in relays.txt. Their Caught field names a test in
+// redlock/internal/simtest.
+func ForRelays() []Mutant { return parse(forRelays) }
 
 // ForJudges returns the mutants listed in judges.txt. Their Caught field names a checker in
 // redlock/internal/simtest. Several checkers may share a mutant.

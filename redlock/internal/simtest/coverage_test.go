@@ -29,7 +29,8 @@ var unusableInPlans = map[string]string{
 }
 
 // checkCoverage asserts that the plans of a search have exercised every checker, hit every step
-// with a fault, used every exported call and option, and combined several locks in a script call.
+// with a fault, used every exported call and option, formed relays, and combined several locks in a
+// script call.
 func checkCoverage(t *testing.T, covered verify.Coverage) {
 	for _, c := range verify.Checkers() {
 		t.Logf("%8d cases: %s", covered.Checks[c], c.Name)
@@ -44,6 +45,8 @@ func checkCoverage(t *testing.T, covered verify.Coverage) {
 			assert.NotZero(t, covered.API[name], "no plan has used %s; add it to packages plan and verify", name)
 		}
 	}
+	t.Logf("%8d grants that a relay has passed on, %d of them during a fault", covered.Relayed, covered.RelayedInFault)
+	assert.NotZero(t, covered.RelayedInFault, "no relay has met a fault")
 	t.Logf("%8d script calls for several locks", covered.Batches)
 	assert.NotZero(t, covered.Batches, "no master got a batch of several locks; simredis must report that it is standalone")
 }

@@ -70,7 +70,7 @@ var (
 	}
 	optionalCallerFields = []string{
 		"Again", "Deadline", "Linger", "Extends", "Fails", "Reenters", "End",
-		"MinHold", "MaxWait", "AutoExtend", "OneEntry", "Background", "Traced",
+		"MinHold", "MaxWait", "AutoExtend", "OneEntry", "Background", "Traced", "Crowd",
 	}
 )
 

@@ -100,6 +100,7 @@ func Generate(seed uint64) Plan {
 	family.generate(g)
 	g.drawCommonSettings()
 	g.maybeReportLosses()
+	g.maybeAddCrowds()
 	return g.Plan
 }
 

@@ -114,3 +114,20 @@ func (g *generator) waitingCall() CallKind {
 func (g *generator) anyCall() CallKind {
 	return random.OneOf(g, g.waitingCall(), g.waitingCall(), CallTryAcquire)
 }
+
+// maybeAddCrowds surrounds some callers of a finished plan with a [Crowd], so that relays meet the faults
+// of every shape.
+func (g *generator) maybeAddCrowds() {
+	if !g.Percent(40) {
+		return
+	}
+	for i := range g.Callers {
+		c := &g.Callers[i]
+		queues := c.Call == CallAcquire || c.Call == CallDo
+		ordinary := !c.Shared && c.SlotCount() == 1 && c.MinHold == 0
+		if queues && ordinary && c.Many == 0 && g.Percent(60) {
+			largest := random.OneOf(g, 2, 2, 4, 10)
+			c.Crowd = Crowd{Ahead: 1 + g.IntN(largest), Behind: g.IntN(largest), Hold: g.between(0, random.OneOf(g, 0, ms, 10*ms))}
+		}
+	}
+}

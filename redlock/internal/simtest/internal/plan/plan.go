@@ -68,6 +68,7 @@ type CallerSpec struct {
 	Start time.Duration `yaml:",omitempty"`
 	Again int           `yaml:",omitempty"` // the number of calls after the first
 	Rest  time.Duration `yaml:",omitempty"` // the pause between two calls
+	Crowd Crowd         `yaml:",omitempty,flow"`
 
 	Deadline time.Duration `yaml:",omitempty"` // the timeout of each call's context
 	Hold     time.Duration `yaml:",omitempty"` // how long it works; for revoke, the pause after Status
@@ -86,6 +87,30 @@ type CallerSpec struct {
 	OneEntry   bool          `yaml:",omitempty"` // the reader uses its client's owner, and so shares its entry
 	Background bool          `yaml:",omitempty"`
 	Traced     bool          `yaml:",omitempty"` // enables all trace callbacks, and varies some calls
+}
+
+// A Crowd is a group of further callers that start with a caller, and work only briefly. All of them have
+// the caller's options, owner and trace, so that they can form relays.
+type Crowd struct {
+	Ahead  int           `yaml:",omitempty"` // how many start just before the caller
+	Behind int           `yaml:",omitempty"` // how many start just after it
+	Hold   time.Duration `yaml:",omitempty"` // how long each of them works
+}
+
+// Members returns the caller and its crowd, in the order in which they start.
+func (c *CallerSpec) Members() (all []*CallerSpec) {
+	for i := range c.Crowd.Ahead + 1 + c.Crowd.Behind {
+		member := *c
+		member.Start += time.Duration(i) * time.Microsecond
+		if i != c.Crowd.Ahead {
+			member.Hold, member.Rest, member.Linger = c.Crowd.Hold, c.Rest+c.Hold, 0
+			if c.End == Abandons {
+				member.End = ReleasesNormally
+			}
+		}
+		all = append(all, &member)
+	}
+	return all
 }
 
 // A CallKind selects what a caller does. The files in testdata depend on the values.

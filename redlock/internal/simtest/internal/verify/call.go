@@ -34,24 +34,30 @@ var calls = map[plan.CallKind]func(*run, *call){
 	plan.CallOtherLibrary: (*run).lockWithOtherLibrary,
 }
 
-// start starts the goroutines of a caller: one for each lock, or a single one for AcquireAll.
+// start starts the goroutines of a caller and its crowd: one for each lock, or a single one for AcquireAll.
 func (p *process) start(caller *plan.CallerSpec) {
 	perCall := 1
 	if caller.Call == plan.CallAcquireAll {
 		perCall = len(caller.Names())
 	}
 
-	for names := range slices.Chunk(caller.Names(), perCall) {
-		p.run.goroutines.Go(func() {
-			pause := caller.Start
-			for range 1 + caller.Again {
-				if !world.Sleep(p.running, pause) {
-					return
-				}
-				calls[caller.Call](p.run, p.run.recorder.newCall(p, caller, names))
-				pause = caller.Rest
-			}
-		})
+	all := p.run.recorder.newCrowd(p, caller)
+	for _, member := range caller.Members() {
+		for names := range slices.Chunk(caller.Names(), perCall) {
+			p.run.goroutines.Go(func() { p.repeat(member, all, names) })
+		}
+	}
+}
+
+// repeat makes the calls of one goroutine. all is nil unless the caller belongs to a crowd.
+func (p *process) repeat(caller *plan.CallerSpec, all *crowd, names []string) {
+	pause := caller.Start
+	for range 1 + caller.Again {
+		if !world.Sleep(p.running, pause) {
+			return
+		}
+		calls[caller.Call](p.run, p.run.recorder.newCall(p, caller, all, names))
+		pause = caller.Rest
 	}
 }
 

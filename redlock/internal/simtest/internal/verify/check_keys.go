@@ -78,7 +78,7 @@ func (r *recorder) checkCleanUp(c *call, master int, planned time.Duration) {
 	for _, name := range c.names {
 		outlasts := func(other *call) bool { return other.owner == c.owner && other.finished > c.finished }
 		if slices.ContainsFunc(r.lock(name).sharers, outlasts) {
-			continue // several readers share the entry, and the last one deletes it
+			continue // several calls share the key or entry, and the last one deletes it
 		}
 		for slot := range c.SlotCount() {
 			life := r.keyTTL(master, transport.SlotKey(name, slot), c.owner)

@@ -40,7 +40,8 @@ func (r *recorder) checkLossAtRelease(c *call, err error) {
 		return
 	}
 	_, revoked := r.revoked[c.owner]
-	explained := found && errors.Is(err, c.releaseErr) && (len(r.plan.Faults) > 0 || revoked)
+	fromRelease := found && errors.Is(err, c.releaseErr) || c.crowd != nil // a crowd's trace names no call
+	explained := fromRelease && (len(r.plan.Faults) > 0 || revoked)
 	r.check(lossIsSignaled, explained, g.Name(), "%v returns %v; its release returned %v", c, err, c.releaseErr)
 }
 

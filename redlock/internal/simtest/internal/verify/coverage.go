@@ -21,6 +21,9 @@ type Coverage struct {
 
 	// Batches counts the observed script calls that had requests for several locks.
 	Batches int
+
+	// Relayed counts the grants that a relay has passed on, and RelayedInFault those during a fault.
+	Relayed, RelayedInFault int
 }
 
 // Add adds the counts of other to c.
@@ -29,6 +32,8 @@ func (c *Coverage) Add(other Coverage) {
 	c.Steps = addCounts(c.Steps, other.Steps)
 	c.API = addCounts(c.API, other.API)
 	c.Batches += other.Batches
+	c.Relayed += other.Relayed
+	c.RelayedInFault += other.RelayedInFault
 }
 
 // addCounts adds counts to sums, which may be nil, and returns the result.
@@ -49,6 +54,8 @@ type coverageCounter struct {
 	steps     map[plan.Step]int
 	functions map[uintptr]int // by address, because looking up a name at each use would be slow
 	batches   int
+
+	relayed, relayedInFault int
 }
 
 func newCoverageCounter() *coverageCounter {
@@ -76,6 +83,16 @@ func (c *coverageCounter) countBatch() {
 	c.batches++
 }
 
+// countRelayed notes that a relay has passed a lock on.
+func (c *coverageCounter) countRelayed(inFault bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.relayed++
+	if inFault {
+		c.relayedInFault++
+	}
+}
+
 // countUse notes that the plan uses these functions or methods of package redlock.
 func (c *coverageCounter) countUse(functions ...any) {
 	c.mu.Lock()
@@ -101,7 +118,10 @@ func (c *coverageCounter) total() Coverage {
 	for address, n := range c.functions {
 		api[functionName(address)] += n
 	}
-	return Coverage{Checks: maps.Clone(c.checks), Steps: maps.Clone(c.steps), API: api, Batches: c.batches}
+	return Coverage{
+		Checks: maps.Clone(c.checks), Steps: maps.Clone(c.steps), API: api,
+		Batches: c.batches, Relayed: c.relayed, RelayedInFault: c.relayedInFault,
+	}
 }
 
 // functionName returns the name of a function in package redlock. For example, it returns

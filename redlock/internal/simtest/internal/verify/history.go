@@ -18,7 +18,7 @@ type lock struct {
 	name    string
 	asking  []*call // the calls that are requesting it
 	grants  []*grant
-	sharers []*call // all readers so far that use their client's owner
+	sharers []*call // all calls so far that share their owner, as readers or in a crowd
 	episode episode
 	watch   watch
 
@@ -30,7 +30,8 @@ type lock struct {
 type call struct {
 	*plan.CallerSpec
 	process      *process
-	owner        string
+	crowd        *crowd // nil for most calls
+	label, owner string
 	names        []string
 	ttl, timeout time.Duration
 	start        time.Duration
@@ -51,7 +52,7 @@ type call struct {
 	lastPass  time.Duration // when it was last overtaken
 }
 
-func (c *call) String() string { return c.owner }
+func (c *call) String() string { return c.label }
 
 // waits reports whether the call waits for a holder.
 func (c *call) waits() bool { return c.Call != plan.CallTryAcquire && c.MaxWait >= 0 }

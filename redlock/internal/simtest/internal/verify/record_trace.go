@@ -15,6 +15,9 @@ import (
 
 // checkingTrace returns a trace that updates a call's record, and checks its extensions and losses.
 func (r *recorder) checkingTrace(c *call) *redlock.Trace {
+	if c.crowd != nil {
+		return c.crowd.trace
+	}
 	trace := &redlock.Trace{
 		Refused: func(string, error) {}, // otherwise Lead logs
 		RoundStarted: func(op redlock.Op, _ string) {

@@ -68,9 +68,9 @@ func (r *recorder) lock(name string) *lock {
 	return r.locks[name]
 }
 
-// newCall returns the record of a new call. Unless the caller shares an entry, the call gets a
-// unique owner, by which the checkers recognize its keys.
-func (r *recorder) newCall(p *process, caller *plan.CallerSpec, names []string) *call {
+// newCall returns the record of a new call. Unless the caller shares an entry or belongs to a crowd, the
+// call gets a unique owner, by which the checkers recognize its keys.
+func (r *recorder) newCall(p *process, caller *plan.CallerSpec, all *crowd, names []string) *call {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
@@ -78,7 +78,8 @@ func (r *recorder) newCall(p *process, caller *plan.CallerSpec, names []string) 
 	c := &call{
 		CallerSpec: caller,
 		process:    p,
-		owner:      fmt.Sprintf("%v, call %d", p, r.calls),
+		crowd:      all,
+		label:      fmt.Sprintf("%v, call %d", p, r.calls),
 		names:      names,
 		ttl:        cmp.Or(caller.TTL, p.TTL),
 		timeout:    p.TimeoutOf(caller),
@@ -89,13 +90,20 @@ func (r *recorder) newCall(p *process, caller *plan.CallerSpec, names []string) 
 		grants:     map[string]*grant{},
 	}
 
-	if caller.OneEntry {
+	switch {
+	case caller.OneEntry:
 		c.owner = p.String()
+	case all != nil:
+		c.owner = all.owner
+		r.owners.Store(c.owner, c) // any of its calls has the right options
+	default:
+		c.owner = c.label
+		r.owners.Store(c.owner, c)
+	}
+	if c.owner != c.label {
 		for _, name := range names {
 			r.lock(name).sharers = append(r.lock(name).sharers, c)
 		}
-	} else {
-		r.owners.Store(c.owner, c)
 	}
 	if caller.Shared {
 		longest, _ := r.readerTTLs.LoadOrStore(c.owner, c.ttl)
@@ -172,6 +180,10 @@ func (r *recorder) addGrant(c *call, l *redlock.Lock) *grant {
 		keepHold:   true,
 		keyMasters: map[int]bool{},
 	}
+	if c.crowd != nil {
+		g.began, c.crowd.latest = c.crowd.began, g
+		c.granted[name]++
+	}
 	g.mustSurvive = r.extendsInTime(g)
 	r.Note(name, "%v: has %q, token %d, slot %d, until %v",
 		c, name, l.Token(), l.Slot(), l.Until().Sub(r.Start))
@@ -232,5 +244,5 @@ func (r *recorder) neverGranted(key, value string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	owner, known := r.owners.Load(ownerOf(value))
-	return known && owner.(*call).grants[key] == nil
+	return known && owner.(*call).crowd == nil && owner.(*call).grants[key] == nil
 }

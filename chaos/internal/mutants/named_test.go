@@ -11,16 +11,24 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/mutants"
 )
 
-// make test shows that the same tests pass without a mutant.
 func TestQuickTestsCatchEveryJobMutant(t *testing.T) {
-	const dir = "redlock"
-	overlay, err := mutants.ApplySwitched(root, mutants.ForJobs()...)
+	assertNamedTestsFail(t, "redlock", "redlock_test", mutants.ForJobs())
+}
+
+func TestQuickTestsCatchEveryRelayMutant(t *testing.T) {
+	assertNamedTestsFail(t, "redlock/internal/simtest", "simtest", mutants.ForRelays())
+}
+
+// assertNamedTestsFail runs each mutant against the test that it names, in the package pkg of the folder
+// dir. make test shows that the same tests pass without a mutant.
+func assertNamedTestsFail(t *testing.T, dir, pkg string, all []mutants.Mutant) {
+	overlay, err := mutants.ApplySwitched(root, all...)
 	require.NoError(t, err)
-	overlay[root+"/"+dir+"/mutant_test.go"] = activationFile("redlock_test")
+	overlay[root+"/"+dir+"/mutant_test.go"] = activationFile(pkg)
 	binary, err := overlay.BuildTest(t.Context(), root+"/"+dir, t.TempDir())
 	require.NoError(t, err)
 
-	for _, m := range mutants.ForJobs() {
+	for _, m := range all {
 		t.Run(m.Name, func(t *testing.T) {
 			t.Parallel()
 

@@ -1,0 +1,153 @@
+package simtest
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/quorumlock/quorumlock/internal/inject"
+	"github.com/quorumlock/quorumlock/internal/simredis"
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/internal/simtest/internal/random"
+	"github.com/quorumlock/quorumlock/redlock/internal/simtest/internal/world"
+)
+
+// These tests take the keys or the masters away from a relay. The helpers are in relay_test.go.
+
+// The callers finish before any reply has shown the loss.
+func TestRelayReportsALossToEachCallerThatRanWithoutKeys(t *testing.T) {
+	onMasters(t, []int{1, 5}, seeds(2), func(s *situation) {
+		c := s.clientAt(nearTrip)
+		var first *queuedCall
+		var later sync.WaitGroup
+		s.behindHolder(c, func() {
+			first = s.queueCall(s.ctx, c)
+			for range 5 {
+				later.Go(func() { assert.ErrorIs(s, c.Do(s.ctx, "lock", world.NoWork), redlock.ErrFinishedLate) })
+			}
+			synctest.Wait()
+		})
+		l := s.granted(first)
+		time.Sleep(nearTrip)
+		s.eachMaster(nil, (*simredis.Server).Flush)
+
+		err := l.Release(s.ctx)
+
+		assert.ErrorIs(s, err, redlock.ErrExpired)
+		assert.ErrorContains(s, err, `release "lock"`)
+		later.Wait()
+	})
+}
+
+func TestRelayEndsOnceACheckHasFoundALoss(t *testing.T) {
+	for name, opts := range map[string][]redlock.Option{"waiting": nil, "in the background": {redlock.WithBackgroundRelease()}} {
+		t.Run(name, func(t *testing.T) {
+			onFiveMasters(t, seeds(1), func(s *situation) {
+				c := s.clientAt(nearTrip, opts...)
+				var next, last *queuedCall
+				s.behindHolder(c, func() {
+					go c.Do(s.ctx, "lock", func(context.Context, *redlock.Lock) error {
+						s.eachMaster(nil, (*simredis.Server).Flush)
+						return nil
+					})
+					synctest.Wait()
+					next, last = s.queueCall(s.ctx, c), s.queueCall(s.ctx, c)
+				})
+				l := s.granted(next)
+
+				time.Sleep(2 * nearTrip)
+
+				assert.ErrorIs(s, context.Cause(l.Context()), redlock.ErrLost)
+				assert.NotErrorIs(s, l.Err(), redlock.ErrExpired, "a longer TTL would not have helped")
+				l.Release(s.ctx)
+				assert.Greater(s, s.granted(last).Token(), l.Token()+1, "the token of a new attempt")
+			})
+		})
+	}
+}
+
+func TestRevokeEndsARelay(t *testing.T) {
+	onFiveMasters(t, seeds(1), func(s *situation) {
+		clients := s.addClients(2, func() time.Duration { return nearTrip })
+		calls := s.startRelay(clients[0], 2)
+		first := s.granted(calls[0])
+		status, err := clients[1].Status(s.ctx, "lock")
+		require.NoError(s, err)
+		var operator sync.WaitGroup
+		defer operator.Wait()
+		operator.Go(func() { assert.NoError(s, clients[1].Revoke(s.ctx, status.Holders)) })
+		time.Sleep(2 * nearTrip)
+
+		assert.ErrorIs(s, first.Release(s.ctx), redlock.ErrRevoked)
+
+		next := s.granted(calls[1])
+		assert.ErrorIs(s, next.Err(), redlock.ErrRevoked)
+		next.Release(s.ctx)
+	})
+}
+
+// A hesitantSource delays each attempt, so that even a client's first one has callers to book.
+type hesitantSource struct{ *random.Source }
+
+func (s hesitantSource) Read(p []byte) (int, error) {
+	time.Sleep(ms)
+	return s.Source.Read(p)
+}
+
+// Two restarted masters grant the lock, and the distant third one then reveals the restart.
+func TestRelayAppliesLateEvidenceToItsCurrentCaller(t *testing.T) {
+	onThreeMasters(t, seeds(1), func(s *situation) {
+		s.restartVolatile(1, 2)
+		c := s.Connect(map[int]time.Duration{0: 60 * ms, 1: ms, 2: ms}, s.goRedis, inject.WithRandom(hesitantSource{s.Source}))
+		first, next := s.queueCall(s.ctx, c), s.queueCall(s.ctx, c)
+		s.granted(first).Release(s.ctx)
+		l := s.granted(next)
+		require.Equal(s, first.lock.Token()+1, l.Token(), "the token of a relay")
+
+		time.Sleep(second)
+
+		assert.ErrorIs(s, l.Err(), redlock.ErrLost)
+	})
+}
+
+// A master that has not answered the attempt is sent the release repeatedly, but not before the last caller's.
+func TestRelayRepairsTheKeysOfItsLastCaller(t *testing.T) {
+	onFiveMasters(t, seeds(1), func(s *situation) {
+		c := s.clientAt(nearTrip)
+		heal := c.BreakLinks(world.Refusal, 0)
+		calls := s.startRelay(c, 2)
+		s.granted(calls[0]).Release(s.ctx)
+		heal()
+		last := s.granted(calls[1])
+
+		time.Sleep(3 * second)
+		require.NoError(s, last.Extend(s.ctx))
+		time.Sleep(second)
+
+		assert.Equal(s, 5, s.keysOfLock(last.Remaining()))
+	})
+}
+
+func TestReleaseInARelayCanBeRepeatedAfterAnOutage(t *testing.T) {
+	onFiveMasters(t, seeds(1), func(s *situation) {
+		c := s.clientAt(nearTrip)
+		calls := s.startRelay(c, 2)
+		first := s.granted(calls[0])
+		time.Sleep(nearTrip)
+		heal := c.BreakLinks(world.Partition)
+		require.ErrorIs(s, first.Release(s.ctx), redlock.ErrNoQuorum)
+		next := s.granted(calls[1])
+		heal()
+		time.Sleep(3 * second)
+
+		assert.NoError(s, first.Release(s.ctx))
+
+		assert.Equal(s, 5, s.keysOfLock(next.Remaining()), "the next caller keeps its keys")
+		assert.Zero(s, s.keysOfLock(next.Remaining()+second), "and they are not prolonged")
+	})
+}
