@@ -165,7 +165,10 @@ func (c *claim) expireRelay() {
 	c.core.BeginWork()
 	defer c.core.EndWork()
 	if g := c.endRelay(); g.lease.Err() == nil && !c.core.Closed() && c.tokenToShow() != c.token {
-		c.sendCheck(g.lease.KeyLife())
+		check := c.sendCheck(g.lease.KeyLife())
+		if check.Wait(c.core.Lifetime, untilReleased) {
+			c.concludeCheck(check, check.releaseError(false))
+		}
 	}
 }
 
