@@ -42,6 +42,7 @@ the lock repeatedly, and their progress is checked. Then lease= sets the lease, 
 leads calls Lead instead of Do. The faults can then be stall, pause, crash, vanish, reboot and hang, as well as far (sets
 a client's latency), absent (delays its request) and stay (delays its release).
 
+With callers=4, four callers share each waiting client, and can form relays.
 With the setting bare, clients send their tokens without a holder, so the guard accepts a repeated token.
 
 The setting sentinel gives master A replicas and Sentinels, with down-after= (how long A must be unreachable before

@@ -1,9 +1,7 @@
 package sim
 
 import (
-	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"strconv"
 	"time"
@@ -29,13 +27,13 @@ type client struct {
 	lateWrite   time.Duration      // extra delay for the next write
 	steps       int                // steps taken so far
 	lastRequest *transport.Request // last request counted as a step
-	inside      bool               // considers itself the holder
+	inside      int                // callers that consider themselves the holder
 	share       chaos.Share        // share given by the latest grant
 	mark        int64              // mark of the latest grant; 0 unless the guard is chaos.GuardMark
-	asking      bool               // is waiting for the lock
+	asking      int                // callers that are waiting for the lock
 	wrote       bool               // has sent a write
-	done        bool
-	isolated    bool // can reach only isolated masters
+	finished    int                // callers that have run all their rounds
+	isolated    bool               // can reach only isolated masters
 
 	// In a [Service], the client does not request the lock before absentUntil and does not release
 	// it before staysUntil.
@@ -56,90 +54,11 @@ func (c *client) step(what string) {
 	}
 }
 
-// run acquires the lock, updates the resource and releases the lock, once per round of the plan. It
-// stops early if it cannot get the lock. If the plan checks progress, it calls serve instead.
-func (c *client) run() {
-	w := c.world
-	if w.plan.checksProgress() {
-		c.serve()
-		return
-	}
-	for range w.plan.Rounds {
-		hold := c.acquire()
-		if hold == nil {
-			break
-		}
-		c.inside, c.share = true, chaos.ShareOf(hold)
-		w.record(chaos.Event{Actor: c.name, Kind: chaos.Acquired, Token: hold.Token(), Share: c.share})
-		c.checkLease()
-		c.Update(hold, w.plan.Workload) // the result is recorded in the history
-		c.inside = false
-		w.record(chaos.Event{Actor: c.name, Kind: chaos.Left})
-		hold.Release(context.Background())
-	}
-	c.done = true
-}
+// done reports whether all of the client's callers have finished.
+func (c *client) done() bool { return c.finished == c.world.plan.callersPerClient() }
 
-// simulated adapts a client to [workload.Host] and [workload.Resource].
-type simulated struct{ *client }
-
-func (s simulated) Elapsed() time.Duration { return s.world.kernel.now }
-
-func (s simulated) Random(d time.Duration) time.Duration { return s.world.randomDuration(d) }
-
-// NewMark takes the mark from a counter, which is as good as a random number because the guard only
-// tests marks for equality. Drawing a number would change the schedule of every stored plan.
-func (s simulated) NewMark() {
-	if s.world.plan.Guard == chaos.GuardMark {
-		s.world.lastMark++
-		s.mark = s.world.lastMark
-	}
-}
-
-// Think works for the time given in the plan and then checks the lease, as many real clients do.
-func (s simulated) Think(hold chaos.Hold) error {
-	s.clock.Sleep(workContext(hold, s.world.plan.Work), s.world.plan.Work)
-	s.stepAndStall("check")
-	// A watchdog that promises no validity gives its holder nothing to check.
-	skipsCheck := s.world.scheme.Renews && s.world.scheme.Validity == nil
-	if !skipsCheck && hold.Remaining() <= 0 {
-		return redlock.ErrExpired
-	}
-	s.checkLease()
-	return nil
-}
-
-// workContext returns the lock's context if the work may outlast the lease, so that the work stops
-// when that context is done, as it does under [redlock.Client.Do].
-func workContext(hold chaos.Hold, work time.Duration) context.Context {
-	if h, ok := hold.(interface{ Context() context.Context }); ok && hold.Remaining() < work {
-		return h.Context()
-	}
-	return context.Background()
-}
-
-func (s simulated) Read(token redlock.Token, holder string) (found chaos.Snapshot, err error) {
-	s.stepAndStall("read")
-	caller := s.caller(token, holder) // the request may arrive after the next grant
-	failed := s.store.call(context.Background(), func() {
-		found, err = s.world.register(s.share.Slot).Read(caller)
-	})
-	return found, errors.Join(failed, err)
-}
-
-func (s simulated) Write(token redlock.Token, holder string, base chaos.Snapshot, value int) (now chaos.Snapshot, err error) {
-	s.stepAndStall("write")
-	s.wrote = true
-	s.store.lateRequest, s.lateWrite = s.lateWrite, 0
-	caller := s.caller(token, holder) // the request may arrive after the next grant
-	failed := s.store.call(context.Background(), func() {
-		now, err = s.world.register(s.share.Slot).Write(caller, base, value)
-	})
-	return now, errors.Join(failed, err)
-}
-
-// caller describes the client to the resource.
-func (c *client) caller(token redlock.Token, holder string) chaos.Caller {
+// identity describes the client to the resource.
+func (c *client) identity(token redlock.Token, holder string) chaos.Caller {
 	return chaos.Caller{Client: c.name, Token: token, Holder: holder, Mark: c.mark}
 }
 
@@ -188,7 +107,7 @@ func (w *World) newHost(number int) *client {
 	}
 	c.store = link{client: c, jitter: jitter}
 	c.clock = hostClock{kernel: w.kernel, host: &c.host, rate: 1}
-	c.Client = workload.Client{Host: simulated{c}, Resource: simulated{c}, Clock: &c.clock, Lock: lockName}
+	c.Client = workload.Client{Host: c.firstCaller(), Resource: c.firstCaller(), Clock: &c.clock, Lock: lockName}
 	c.Bare = w.plan.Bare || !w.plan.Guard.UsesTokens() // a holder costs a hash, which other guards would ignore
 	return c
 }

@@ -135,8 +135,8 @@ func (w *World) inject(c *client, index int, before string) {
 	for _, other := range w.clients {
 		// A fault scheduled by time also counts if a client has yet to request the lock. The clock
 		// skew at the start of a run does not.
-		mayMeetLater := i.At > 0 && !other.done && !i.setsClientClock()
-		if other.inside || other.asking || mayMeetLater {
+		mayMeetLater := i.At > 0 && !other.done() && !i.setsClientClock()
+		if other.inside > 0 || other.asking > 0 || mayMeetLater {
 			w.faultApplied = true
 			w.mainFaultApplied = w.mainFaultApplied || i.isMainFault()
 		}
@@ -155,6 +155,9 @@ func (w *World) inject(c *client, index int, before string) {
 		e.Actor, e.Peers = c.name, i.Master
 	case kind.killsClient():
 		e.Kind = chaos.Died
+		for _, other := range c.callers()[1:] {
+			w.record(chaos.Event{Actor: other.name, Kind: chaos.Died, Text: "dies with its client"})
+		}
 	case kind.kind == "": // not a fault; it only shapes the load
 		e.Kind = chaos.Said
 	}

@@ -271,7 +271,7 @@ func (j *jobs) call(c *worker, job func(context.Context, *redlock.Lock) error) {
 func (j *jobs) work(ctx context.Context, c *worker, token redlock.Token) {
 	w := j.world
 	w.record(chaos.Event{Actor: c.name, Kind: chaos.Acquired, Token: token})
-	caller := c.caller(token, fence.HolderFrom(ctx, token))
+	caller := c.identity(token, fence.HolderFrom(ctx, token))
 	found, err := w.register(0).Read(caller)
 	c.doubled = false
 	if task := c.backlog[0]; c.clock.Sleep(ctx, j.Work) == nil && task != 0 {

@@ -31,10 +31,10 @@ func (w *World) obstruct(h *host, d time.Duration) {
 // deadlock only if nothing was in the way during the second half of the wait; otherwise the client
 // tries again. A client that cannot reach a quorum (see cutMasters) stops trying, which is not a
 // deadlock either.
-func (c *client) acquire() chaos.Hold {
+func (c caller) acquire() chaos.Hold {
 	w := c.world
-	c.asking = true
-	defer func() { c.asking = false }()
+	c.asking++
+	defer func() { c.asking-- }()
 	for {
 		w.record(chaos.Event{Actor: c.name, Kind: chaos.Asked})
 		hold, err := c.Acquire(maxWait)
@@ -59,7 +59,7 @@ func (c *client) acquire() chaos.Hold {
 	}
 }
 
-func (c *client) deny(why string) {
+func (c caller) deny(why string) {
 	c.world.record(chaos.Event{Actor: c.name, Kind: chaos.Denied, Text: why})
 }
 
@@ -126,7 +126,7 @@ func (c *client) awaitChange() {
 
 // inUse reports whether a running client was in the critical section at any point after since.
 func (w *World) inUse(since time.Duration) bool {
-	works := func(c *client) bool { return c.inside && !c.stopped() }
+	works := func(c *client) bool { return c.inside > 0 && !c.stopped() }
 	left := func(e chaos.Event) bool {
 		return e.At > since && (e.Kind == chaos.Left || e.Kind == chaos.Died)
 	}

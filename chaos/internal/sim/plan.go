@@ -28,6 +28,10 @@ type Plan struct {
 	// single attempts.
 	Waits bool
 
+	// Callers is the number of callers that share each client, if there are several. They wait in the
+	// client's queue, and can form relays.
+	Callers int
+
 	// Bare makes the clients send their tokens without a holder; see [chaos.HolderOf].
 	Bare bool
 
@@ -35,6 +39,8 @@ type Plan struct {
 
 	Service // if set, replaces Workload and Rounds
 }
+
+func (p Plan) callersPerClient() int { return max(p.Callers, 1) }
 
 // An Injection schedules a fault either just before one of a client's steps, such as a request or a
 // reply, or at a fixed time.
@@ -193,6 +199,7 @@ const (
 	maxClients        = 9
 	maxServiceClients = 128
 	maxRounds         = 9
+	maxCallers        = 20
 )
 
 // parseInjection parses a fault of the form CLIENT@WHEN:FAULT[,MASTER][,DURATION].

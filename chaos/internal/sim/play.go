@@ -129,7 +129,7 @@ func (b *backend) Client(number int) (chaos.BackendClient, error) {
 	c := &scriptClient{client: b.world.newHost(number), backend: b}
 	b.clients = append(b.clients, c)
 	b.world.clients = append(b.world.clients, c.client)
-	c.Host = scriptHost{simulated{c.client}, c}
+	c.Host = scriptHost{c.firstCaller(), c}
 	redis := &workload.Breakpoints{RawRedis: rawRedis{c.client}, Masters: b.world.scheme.Masters, Pass: c.pass}
 	return c, c.open(chaos.Env{Masters: c.masters(), Redis: redis, TTL: b.scenario.TTL, At: c.pass})
 }

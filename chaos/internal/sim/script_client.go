@@ -165,7 +165,7 @@ func (c *scriptClient) SendWrite(base chaos.Snapshot, value int) (string, error)
 	if c.lease == nil {
 		return "", errNoLock
 	}
-	caller, sentAt := c.caller(c.Credentials(c.lease.hold)), c.world.kernel.now
+	caller, sentAt := c.identity(c.Credentials(c.lease.hold)), c.world.kernel.now
 	c.sent = func() (chaos.Snapshot, error) {
 		c.world.tracePacket(Packet{Client: c.name, Sent: sentAt, Takes: c.world.kernel.now - sentAt})
 		return c.world.register(0).Write(caller, base, value)
@@ -212,7 +212,7 @@ func (c *scriptClient) WaitWorkload() (writes int, err error) {
 
 // A scriptHost is a [workload.Host] that lets the workload pause just before a write.
 type scriptHost struct {
-	simulated
+	caller
 	client *scriptClient
 }
 

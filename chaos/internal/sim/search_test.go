@@ -95,6 +95,8 @@ func TestParsePlanRefusesInvalidPlans(t *testing.T) {
 		{name: "unknown client", plan: valid + "7@2:pause,1s"},
 		{name: "negative pause", plan: valid + "1@2:pause,-1s"},
 		{name: "negative slowdown", plan: "redlock client-slow-clock no-guard counter 2x1 5 1@2:slow,-400ms"},
+		{name: "no callers", plan: valid + "waits callers=0"},
+		{name: "callers that poll", plan: valid + "callers=2"},
 		{name: "no masters", plan: "redlock/0 any no-guard counter 2x1 5"},
 		{name: "too many masters", plan: "redlock/8 any no-guard counter 2x1 5"},
 		{name: "a fourth master of three", plan: "redlock/3 any no-guard counter 2x1 5 1@2:cut,D"},

@@ -50,7 +50,7 @@ func (c *client) takeTurn() error {
 	// Plan.Fits requires a scheme that can wait, and the lockers of those schemes are Workers.
 	w, worker := c.world, c.Locker.(chaos.Worker)
 	request := chaos.Event{Actor: c.name, Kind: chaos.Asked, Share: worker.Share()}
-	c.asking = true
+	c.asking = 1
 	w.record(request)
 	if w.plan.Leads {
 		return worker.Lead(context.Background(), lockName, func(ctx context.Context, hold chaos.Hold) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
@@ -19,6 +20,7 @@ func (p Plan) Settings() (words []string) {
 		}
 	}
 	add(p.Waits, "waits")
+	add(p.Callers > 0, "callers="+strconv.Itoa(p.Callers))
 	add(p.Bare, "bare")
 	add(p.Leads, "leads")
 	add(p.For > 0, "for="+p.For.String())
@@ -37,6 +39,11 @@ func (p *Plan) parseSetting(word string) error {
 		return p.parseSentinel(word)
 	case word == "waits":
 		p.Waits = true
+	case name == "callers":
+		p.Callers, _ = strconv.Atoi(value)
+		if p.Callers < 1 || p.Callers > maxCallers {
+			return fmt.Errorf("%q: a client can have 1 to %d callers", word, maxCallers)
+		}
 	case word == "bare":
 		p.Bare = true
 	case word == "leads":
@@ -48,7 +55,7 @@ func (p *Plan) parseSetting(word string) error {
 	case name == "rest" && inRange:
 		p.Rest = d
 	default:
-		return fmt.Errorf("%q: expected a fault (CLIENT@WHEN:FAULT), waits, bare, leads, sentinel, or a duration of at most 1h after for=, lease= (at least %v) or rest=",
+		return fmt.Errorf("%q: expected a fault (CLIENT@WHEN:FAULT), waits, callers=N, bare, leads, sentinel, or a duration of at most 1h after for=, lease= (at least %v) or rest=",
 			word, redlock.MinTTL)
 	}
 	return nil
@@ -58,6 +65,9 @@ func (p *Plan) parseSetting(word string) error {
 func (p Plan) checkSettings() error {
 	if !p.checksProgress() && (p.Service != Service{} || p.Clients > maxClients) {
 		return fmt.Errorf("for= is required with leads, lease=, rest= or more than %d clients", maxClients)
+	}
+	if p.Callers > 1 && (!p.Waits || p.checksProgress() || p.Guard == chaos.GuardMark) {
+		return fmt.Errorf("callers= requires waits, and works neither with for= nor with the guard %s", chaos.GuardMark)
 	}
 	for _, f := range p.Faults {
 		if p.checksProgress() && !hasProgressBounds(f.Fault) {
@@ -75,6 +85,9 @@ func (p Plan) Fits(scheme chaos.Scheme) error {
 	}
 	if p.checksProgress() && !scheme.Waits {
 		return errors.New("the lock " + scheme.Name + " does not support waiting, so the simulation cannot check its progress")
+	}
+	if p.Callers > 1 && (!scheme.HasHolders || scheme.SeveralHolders) {
+		return errors.New("callers= needs one of this project's ordinary locks, and " + scheme.Name + " is not one")
 	}
 	for _, f := range p.Faults {
 		if f.Master >= MasterName(max(scheme.Masters, usualMasters)) {

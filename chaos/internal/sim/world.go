@@ -86,7 +86,10 @@ func (r *Runner) run(scheme chaos.Scheme, plan Plan, each func(chaos.Event)) (*W
 		c := w.newClient(number)
 		w.clients = append(w.clients, c)
 		// Stagger the clients' start times.
-		w.kernel.spawn(&c.host, w.randomDuration(spread), c.run)
+		start := w.randomDuration(spread)
+		for _, caller := range c.callers() {
+			w.kernel.spawn(&c.host, start, caller.run)
+		}
 		for i := range plan.Faults {
 			if f := &plan.Faults[i]; f.At > 0 && f.Client == c.name {
 				w.kernel.after(f.At, nil, func() { w.inject(c, i, "") })
@@ -149,7 +152,7 @@ func (w *World) register(slot int16) *chaos.Register {
 // settled reports whether every client has finished or crashed.
 func (w *World) settled() bool {
 	for _, c := range w.clients {
-		if !c.done && !c.host.crashed {
+		if !c.done() && !c.host.crashed {
 			return false
 		}
 	}
