@@ -97,9 +97,7 @@ func (m *Masters) prepare(r *Request) {
 // for all three strings. The action is just the proposed token, which is all the script needs for
 // an ordinary acquire.
 func (r *Request) prepareAcquire() {
-	// keyOverhead is room for the braces and the suffix.
-	const maxNameLen, keyOverhead, maxTokenLen = 512, 10, 20
-	var buffer [2*(maxNameLen+keyOverhead) + maxTokenLen]byte
+	var buffer [256]byte // enough for usual names; a larger one would make new goroutines grow their stacks
 	texts := appendSecondKey(buffer[:0], r.Name, waitersSuffix)
 	counterAt := len(texts)
 	texts = appendSecondKey(texts, r.Name, CounterSuffix)

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -28,10 +30,9 @@ func TestRunOverlapsCallsUpToTheirLimit(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var steps []string
 
-			overlap.Run(len(test.limits), func(i int) int { return test.limits[i] }, func(i int, yield func()) {
+			overlap.Run(len(test.limits), func(i int) int { return test.limits[i] }, func(i int) overlap.Rest {
 				steps = append(steps, fmt.Sprint("send", i))
-				overlap.LetOthersSend(&overlap.Context{Context: t.Context(), Yield: yield})
-				steps = append(steps, fmt.Sprint("wait", i))
+				return func(func()) { steps = append(steps, fmt.Sprint("wait", i)) }
 			})
 
 			assert.Equal(t, test.want, strings.Join(steps, " "))
@@ -39,20 +40,46 @@ func TestRunOverlapsCallsUpToTheirLimit(t *testing.T) {
 	}
 }
 
+func unlimited(int) int { return math.MaxInt }
+
+// Calls 1 and 2 need a second round, and call 3 has nothing to wait for.
+func TestRunOverlapsFurtherRounds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // fails if a coroutine remains
+		var steps []string
+
+		overlap.Run(5, unlimited, func(i int) overlap.Rest {
+			if i == 3 {
+				return nil
+			}
+			return func(yield func()) {
+				if i == 1 || i == 2 {
+					steps = append(steps, fmt.Sprint("resend", i))
+					overlap.LetOthersSend(&overlap.Context{Context: t.Context(), Yield: yield})
+				}
+				steps = append(steps, fmt.Sprint("done", i))
+			}
+		})
+
+		assert.Equal(t, "done0 resend1 resend2 done4 done1 done2", strings.Join(steps, " "))
+	})
+}
+
 func TestRunFinishesTheStartedCallsBeforeItPassesOnAPanic(t *testing.T) {
 	var finished []int
-	call := func(i int, yield func()) {
-		if i == 2 {
-			panic("call 2")
+	send := func(i int) overlap.Rest {
+		return func(yield func()) {
+			if i == 2 {
+				panic("call 2")
+			}
+			yield()
+			yield()
+			finished = append(finished, i)
 		}
-		yield()
-		yield()
-		finished = append(finished, i)
 	}
 
-	assert.PanicsWithValue(t, "call 2", func() { overlap.Run(4, func(int) int { return 4 }, call) })
+	assert.PanicsWithValue(t, "call 2", func() { overlap.Run(4, unlimited, send) })
 
-	assert.ElementsMatch(t, []int{0, 1}, finished)
+	assert.ElementsMatch(t, []int{0, 1, 3}, finished)
 }
 
 var errRest = errors.New("the result of the rest")
