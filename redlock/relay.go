@@ -1,12 +1,14 @@
 package redlock
 
 import (
+	"context"
 	"errors"
 	"sync/atomic"
 	"time"
 
 	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock/internal/lease"
+	"github.com/quorumlock/quorumlock/redlock/internal/round"
 	"github.com/quorumlock/quorumlock/redlock/internal/timer"
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 )
@@ -28,7 +30,7 @@ type relay struct {
 	// master counts only in the round in which it sets the key.
 	spare uint8
 
-	// over is set once the current caller is the last. It is written under claim.mu.
+	// over is set by [claim.endRelay], when the time is up or the lock is lost. It is written under claim.mu.
 	over atomic.Bool
 
 	// timer calls [claim.expireRelay]. It is guarded by claim.mu.
@@ -64,7 +66,7 @@ func (a *acquisition) book(c *claim) {
 
 // firstToken returns the token of the attempt's own caller, given the counter that a quorum has agreed on.
 func (r *relay) firstToken(counter Token) Token {
-	return max(counter-Token(r.spare), 1) // after a loss of data, the counter can be 1
+	return max(counter-Token(r.spare), 1) // [vote.ChooseToken] starts over at 1 if the masters lose their counters
 }
 
 // mayPass reports whether the keys may go to another caller now.
@@ -101,13 +103,19 @@ func (c *claim) sendCheck(ttl time.Duration) *request {
 	ttl = max(ttl.Truncate(time.Millisecond), time.Millisecond)
 	r := c.prepare(new(request), transport.OpExtend, c.tokenToShow(), ttl)
 	r.Short = ttl < c.settings.firstLease
+	r.AllowForEarlierRequest()
 	r.Send()
 	return r
 }
 
-// concludeCheck ends the relay, and the current caller's lease, if a check has found the lock lost.
-// result is what the check's votes would mean for a release.
-func (c *claim) concludeCheck(check *request, result error) {
+// untilChecked is the wait policy for a check. Further callers may be starting without keys, so it does not
+// wait for the remaining masters once the loss is certain.
+var untilChecked = round.Policy{Decided: func(b *vote.Ballot) bool { return untilReleased.Decided(b) || b.KeyIsMissing() }}
+
+// concludeCheck returns what a check's votes would mean for a release. If they show that the lock is lost, it
+// ends the relay and the current caller's lease. For repeated, see [vote.Release].
+func (c *claim) concludeCheck(check *request, repeated bool) error {
+	result := check.releaseError(repeated && c.released.Load()) // only the last caller deletes the keys
 	failure, failed := result.(*QuorumError)
 	if failed {
 		failure.Op = OpRelease.String() // the check is invisible to callers
@@ -118,6 +126,7 @@ func (c *claim) concludeCheck(check *request, result error) {
 	case failed && !errors.Is(result, ErrNoQuorum):
 		c.overrule(overruledError{failure})
 	}
+	return result
 }
 
 // takeOver returns the lock that the previous caller has passed on. If this caller cannot use it, takeOver
@@ -160,20 +169,20 @@ func (c *claim) endRelay() *grant {
 }
 
 // expireRelay is called when the relay's time is up. The counter is the last spare token, which would
-// mislead an operator who looks up a long-running holder. So a check tells the masters its own token.
+// mislead an operator who looks up a long-running holder. So a check tells the masters that holder's token.
 func (c *claim) expireRelay() {
 	c.core.BeginWork()
 	defer c.core.EndWork()
 	if g := c.endRelay(); g.lease.Err() == nil && !c.core.Closed() && c.tokenToShow() != c.token {
 		check := c.sendCheck(g.lease.KeyLife())
-		if check.Wait(c.core.Lifetime, untilReleased) {
-			c.concludeCheck(check, check.releaseError(false))
-		}
+		check.Wait(context.Background(), untilChecked)
+		c.concludeCheck(check, false)
 	}
 }
 
 // tokenToShow returns the token for an extension or a repair, which the masters record for
-// [Client.Status]. While a relay goes on, it is the last one, so that no record names an earlier caller.
+// [Client.Status]. Until a relay is over, that is the relay's last token, which needs no record. A record of
+// the current caller's token could outlast that caller.
 func (c *claim) tokenToShow() Token {
 	if c.relay.over.Load() {
 		return c.holder.Load().token

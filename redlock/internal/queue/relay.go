@@ -29,11 +29,11 @@ func (s *Set) CanPassOn(l *lease.Lease, relay any) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	q := s.byName[l.Name]
-	return q.nextIn(relay, l) != nil && q.tenure.allowsPass(now)
+	return q.nextIn(relay, l) != nil && q.tenure.hasTimeLeft(now)
 }
 
-// PassOn moves that caller to the front, with the relay in its [Place]. It returns false if the caller has
-// left since CanPassOn.
+// PassOn moves the relay's next caller to the front, with the relay in its [Place]. It returns false if that
+// caller has left since CanPassOn.
 func (s *Set) PassOn(l *lease.Lease, relay any) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

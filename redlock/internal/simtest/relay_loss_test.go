@@ -2,6 +2,7 @@ package simtest
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -149,5 +150,83 @@ func TestReleaseInARelayCanBeRepeatedAfterAnOutage(t *testing.T) {
 
 		assert.Equal(s, 5, s.keysOfLock(next.Remaining()), "the next caller keeps its keys")
 		assert.Zero(s, s.keysOfLock(next.Remaining()+second), "and they are not prolonged")
+	})
+}
+
+// quickCallers starts a relay of callers that hardly work, and returns a function that waits for the results
+// of their releases. Several checks and the last release then travel in one batch.
+func (s *situation) quickCallers(c *world.Client, callers int) (results func() []error) {
+	errs := make([]error, callers)
+	var running sync.WaitGroup
+	for i, call := range s.startRelay(c, callers) {
+		running.Go(func() {
+			if <-call.done; call.err == nil {
+				time.Sleep(100 * time.Microsecond)
+				call.err = call.lock.Release(s.ctx)
+			}
+			errs[i] = call.err
+		})
+	}
+	return func() []error {
+		running.Wait()
+		return errs
+	}
+}
+
+// The transport repeats a batch whose replies are lost, so a check can run again after the last release.
+func TestRelayReportsNoLossAfterAConnectionReset(t *testing.T) {
+	onOneMaster(t, seeds(1), func(s *situation) {
+		c := s.clientAt(nearTrip)
+		for delay := time.Duration(0); delay < 4*nearTrip; delay += nearTrip / 8 {
+			results := s.quickCallers(c, 6)
+			time.Sleep(delay)
+			c.Links[0].Reset()
+
+			assert.NoError(s, errors.Join(results()...), "after a reset at %v", delay)
+			time.Sleep(second)
+		}
+	})
+}
+
+// A check waits for the previous one, so it can take two round trips.
+func TestRelayAllowsForDistantMasters(t *testing.T) {
+	onMasters(t, []int{1, 5}, seeds(2), func(s *situation) {
+		results := s.quickCallers(s.clientAt(usualTimeout*7/10), 10)
+
+		assert.NoError(s, errors.Join(results()...))
+	})
+}
+
+func TestRelayEndsWithoutWaitingForASilentMaster(t *testing.T) {
+	onFiveMasters(t, seeds(1), func(s *situation) {
+		c := s.clientAt(nearTrip)
+		calls := s.startRelay(c, 2, redlock.WithBackgroundRelease())
+		first := s.granted(calls[0])
+		time.Sleep(nearTrip)
+		c.BreakLinks(world.Partition, 0)
+		s.eachMaster(nil, (*simredis.Server).Flush)
+
+		first.Release(s.ctx)
+		time.Sleep(2 * nearTrip)
+
+		assert.ErrorIs(s, s.granted(calls[1]).Err(), redlock.ErrLost)
+	})
+}
+
+// A repeated release counts a missing key as its own work. A check deletes nothing, so it must not.
+func TestRepeatedReleaseInARelayFindsALoss(t *testing.T) {
+	onFiveMasters(t, seeds(1), func(s *situation) {
+		c := s.clientAt(nearTrip)
+		calls := s.startRelay(c, 2)
+		first := s.granted(calls[0])
+		time.Sleep(nearTrip)
+		heal := c.BreakLinks(world.Partition)
+		require.ErrorIs(s, first.Release(s.ctx), redlock.ErrNoQuorum)
+		heal()
+		time.Sleep(3 * second)
+		s.eachMaster(nil, (*simredis.Server).Flush)
+
+		assert.ErrorIs(s, first.Release(s.ctx), redlock.ErrExpired)
+		assert.ErrorIs(s, s.granted(calls[1]).Err(), redlock.ErrLost)
 	})
 }

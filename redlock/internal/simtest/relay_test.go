@@ -317,6 +317,42 @@ func TestRelayLetsAnOccasionalClientInWithinOneTurn(t *testing.T) {
 	})
 }
 
+// The first holder has not waited in line, and uses most of its client's tenure.
+func TestRelayEndsWithATenureThatBeganEarlier(t *testing.T) {
+	onOneMaster(t, seeds(1), func(s *situation) {
+		clients := s.addClients(2, func() time.Duration { return nearTrip })
+		var callers sync.WaitGroup
+		defer callers.Wait()
+		time.Sleep(10 * ms) // so that no gap is due
+		holder := s.mustAcquire(clients[0], plan.Writer)
+		s.busyCallers(&callers, clients[0], 100*ms, func() {})
+
+		s.assertWithin(25*ms+4*nearTrip, "the rival's wait", func() {
+			rival := s.queueCall(s.ctx, clients[1])
+			time.Sleep(18 * ms)
+			holder.Release(s.ctx)
+			s.granted(rival).Release(s.ctx)
+		})
+	})
+}
+
+func TestRelaysOfALoneClientAreNotCutShort(t *testing.T) {
+	onOneMaster(t, seeds(1), func(s *situation) {
+		attempts, grants := 0, 0
+		c := s.clientAt(nearTrip, onRound(func(op redlock.Op) {
+			if op == redlock.OpAcquire {
+				attempts++
+			}
+		}))
+		var callers sync.WaitGroup
+
+		s.busyCallers(&callers, c, second, func() { grants++ })
+		callers.Wait()
+
+		assert.GreaterOrEqual(s, grants/attempts, 14, "grants per attempt")
+	})
+}
+
 func TestRelayFreesTheLockIfTheNextCallerGivesUp(t *testing.T) {
 	onFiveMasters(t, seeds(1), func(s *situation) {
 		clients := s.addClients(2, func() time.Duration { return nearTrip })

@@ -42,7 +42,7 @@ func Extension(b *Ballot) (outcome Outcome, endsLease bool) {
 		return Success, false
 	case b.held >= b.need:
 		return Lost, true
-	case withoutKey >= b.need:
+	case b.KeyIsMissing():
 		return Expired, true
 	case b.blocks(withoutKey):
 		return Expired, false
