@@ -3,6 +3,7 @@ package redlock
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -124,7 +125,7 @@ func (c *claim) concludeCheck(check *request, repeated bool) error {
 	case check.Decide((*vote.Ballot).Revoked):
 		c.lose(lease.ErrRevoked)
 	case failed && !errors.Is(result, ErrNoQuorum):
-		c.overrule(overruledError{failure})
+		c.overrule(fmt.Errorf("an earlier caller got: %v", failure)) // %w would make the loss match ErrExpired too
 	}
 	return result
 }

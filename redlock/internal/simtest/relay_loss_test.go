@@ -64,6 +64,7 @@ func TestRelayEndsOnceACheckHasFoundALoss(t *testing.T) {
 				time.Sleep(2 * nearTrip)
 
 				assert.ErrorIs(s, context.Cause(l.Context()), redlock.ErrLost)
+				assert.ErrorContains(s, l.Err(), "0 of 5 masters")
 				assert.NotErrorIs(s, l.Err(), redlock.ErrExpired, "a longer TTL would not have helped")
 				l.Release(s.ctx)
 				assert.Greater(s, s.granted(last).Token(), l.Token()+1, "the token of a new attempt")
