@@ -62,7 +62,7 @@ func (a *acquisition) book(c *claim) {
 		o, ok := other.(*settings)
 		return ok && (o == s || o.lockOptions == s.lockOptions)
 	}
-	c.relay.spare = uint8(a.core.queues.Book(a.front, c, maxSpare, fits))
+	c.relay.spare = uint8(a.core.queues.Book(a.front, c, c.ticket != "", maxSpare, fits))
 }
 
 // firstToken returns the token of the attempt's own caller, given the counter that a quorum has agreed on.

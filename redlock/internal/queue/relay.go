@@ -7,10 +7,16 @@ import "github.com/quorumlock/quorumlock/redlock/internal/lease"
 // keeps the tokens in order. The queue only compares the value that identifies a relay.
 
 // Book adds the callers directly behind the front of q to a relay, and returns their number. It stops
-// after limit callers, or at the first whose Caller.Options do not fit. fits must not block.
-func (s *Set) Book(q *Queue, relay any, limit int, fits func(options any) bool) (booked int) {
+// after limit callers, or at the first whose Caller.Options do not fit. fits must not block. inLine is
+// true if the front caller is waiting behind other clients.
+func (s *Set) Book(q *Queue, relay any, inLine bool, limit int, fits func(options any) bool) (booked int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	// A relay that empties the queue ends the tenure. If other clients wait, a short one would cost more
+	// round trips than it saves.
+	if hasRivals := inLine || q.tenure.beganInLine; hasRivals && q.waiting.Len() < handoverTrips {
+		return 0
+	}
 	for element := q.waiting.Front(); element != nil && booked < limit; element = element.Next() {
 		c := element.Value.(*caller)
 		if !fits(c.Options) {
@@ -43,7 +49,8 @@ func (s *Set) PassOn(l *lease.Lease, relay any) bool {
 		return false
 	}
 	next.relay = relay
-	q.tenure.owesWake, q.tenure.relayed = true, true
+	q.tenure.owesWake = true
+	q.tenure.passes++
 	s.advance(q)
 	return true
 }

@@ -264,10 +264,10 @@ func TestRelayBooksOnlyCallersWithTheSameOptions(t *testing.T) {
 	}
 }
 
-// busyCallers keeps 32 callers of c asking for the lock until the given time. Sixteen turns take just under
+// busyCallers keeps n callers of c asking for the lock until the given time. Sixteen turns take just under
 // a tenure, so that a second relay would begin within it.
-func (s *situation) busyCallers(callers *sync.WaitGroup, c *world.Client, until time.Duration, granted func()) {
-	for range 32 {
+func (s *situation) busyCallers(callers *sync.WaitGroup, c *world.Client, n int, until time.Duration, granted func()) {
+	for range n {
 		callers.Go(func() {
 			for s.Now() < until {
 				c.Do(s.ctx, "lock", func(context.Context, *redlock.Lock) error {
@@ -287,7 +287,7 @@ func TestRelayKeepsTheTurnsOfBusyClients(t *testing.T) {
 		var holder *world.Client
 		var turnBegan, longestTurn time.Duration
 		for _, c := range s.addClients(2, func() time.Duration { return nearTrip }) {
-			s.busyCallers(&callers, c, end, func() {
+			s.busyCallers(&callers, c, 32, end, func() {
 				if holder != c {
 					holder, turnBegan = c, s.Now()
 				}
@@ -309,7 +309,7 @@ func TestRelayLetsAnOccasionalClientInWithinOneTurn(t *testing.T) {
 		clients := s.addClients(2, func() time.Duration { return nearTrip })
 		var callers sync.WaitGroup
 		defer callers.Wait()
-		s.busyCallers(&callers, clients[0], end, func() {})
+		s.busyCallers(&callers, clients[0], 32, end, func() {})
 
 		for time.Sleep(80 * ms); s.Now() < end; time.Sleep(60*ms + s.UpTo(40*ms)) {
 			s.assertWithin(25*ms+6*nearTrip, "the occasional call", func() { clients[1].Do(s.ctx, "lock", world.NoWork) })
@@ -325,7 +325,7 @@ func TestRelayEndsWithATenureThatBeganEarlier(t *testing.T) {
 		defer callers.Wait()
 		time.Sleep(10 * ms) // so that no gap is due
 		holder := s.mustAcquire(clients[0], plan.Writer)
-		s.busyCallers(&callers, clients[0], 100*ms, func() {})
+		s.busyCallers(&callers, clients[0], 32, 100*ms, func() {})
 
 		s.assertWithin(25*ms+4*nearTrip, "the rival's wait", func() {
 			rival := s.queueCall(s.ctx, clients[1])
@@ -333,6 +333,26 @@ func TestRelayEndsWithATenureThatBeganEarlier(t *testing.T) {
 			holder.Release(s.ctx)
 			s.granted(rival).Release(s.ctx)
 		})
+	})
+}
+
+// A relay of two would empty the queue, and so cost a handover for every second grant.
+func TestRelayDoesNotShortenTheTurnsOfClientsWithTwoCallers(t *testing.T) {
+	onOneMaster(t, seeds(1), func(s *situation) {
+		var callers sync.WaitGroup
+		var holder *world.Client
+		grants, turns := 0, 0
+		for _, c := range s.addClients(4, func() time.Duration { return nearTrip }) {
+			s.busyCallers(&callers, c, 2, second, func() {
+				if grants++; holder != c {
+					holder = c
+					turns++
+				}
+			})
+		}
+		callers.Wait()
+
+		assert.GreaterOrEqual(s, grants/turns, 4, "grants per turn")
 	})
 }
 
@@ -346,7 +366,7 @@ func TestRelaysOfALoneClientAreNotCutShort(t *testing.T) {
 		}))
 		var callers sync.WaitGroup
 
-		s.busyCallers(&callers, c, second, func() { grants++ })
+		s.busyCallers(&callers, c, 32, second, func() { grants++ })
 		callers.Wait()
 
 		assert.GreaterOrEqual(s, grants/attempts, 14, "grants per attempt")
