@@ -46,7 +46,7 @@ func ForRelays() []Mutant { return parse(forRelays) }
 // redlock/internal/simtest. Several checkers may share a mutant.
 func ForJudges() []Mutant {
 	all := parse(forJudges)
-	known := slices.Concat(All(), all)
+	known := slices.Concat(All(), ForRelays(), all)
 	for i, m := range all {
 		// An entry without a patch refers to the first mutant of that name.
 		if m.Patch == "" {
