@@ -7,7 +7,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// These steps make a clock wrong. On real servers, internal/masters/clock.go steps a master's
+// These steps make a clock wrong. On real servers, internal/servers/masters/clock.go steps a master's
 // clock, and a client gets an adjustable clock from chaos/internal/live/agent.
 
 // StepClock steps a master's wall clock by d.

@@ -60,6 +60,6 @@
 //	check, property, mutants       what checks it
 //	suite, report, odds, play      what a person gets
 //
-// The servers are started and broken by internal/masters, at the root of the module, because the
+// The servers are started and broken by internal/servers/masters, at the root of the module, because the
 // client's tests need them too.
 package chaos

@@ -1,6 +1,6 @@
 package chaos
 
-// These steps kill masters and clients. On real servers, the signal is sent in internal/masters for
+// These steps kill masters and clients. On real servers, the signal is sent in internal/servers/masters for
 // a master, and in chaos/internal/live/agent for a client.
 
 // Kill kills the given masters with SIGKILL.

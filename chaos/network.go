@@ -8,7 +8,7 @@ import (
 )
 
 // These steps partition the network, delay packets and lose replies. On real servers, each client
-// reaches each master through its own proxy, which is in internal/masters/proxy.
+// reaches each master through its own proxy, which is in internal/servers/masters/proxy.
 
 // Partition drops all packets between the client and the given masters.
 func (c *Client) Partition(masters ...string) {

@@ -24,7 +24,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/report"
 	"github.com/quorumlock/quorumlock/chaos/internal/suite"
 	"github.com/quorumlock/quorumlock/chaos/internal/suite/progress"
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 )
 
 // A cell is the result for one combination of a fault, a lock (scheme) and a guard, and its story is the saved

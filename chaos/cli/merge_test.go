@@ -15,7 +15,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/internal/report"
 	"github.com/quorumlock/quorumlock/chaos/internal/shard"
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 )
 
 // A search runs one random schedule per seed, and --shard i/n gives it every n-th seed, starting at i. The

@@ -19,7 +19,7 @@ import (
 	playground "github.com/quorumlock/quorumlock/chaos/internal/play"
 	"github.com/quorumlock/quorumlock/chaos/internal/report"
 	"github.com/quorumlock/quorumlock/chaos/internal/suite/progress"
-	"github.com/quorumlock/quorumlock/internal/cmdline"
+	"github.com/quorumlock/quorumlock/internal/servers/cmdline"
 )
 
 // playgroundVar names an environment variable. Setting it to 0 omits the playground from reports.

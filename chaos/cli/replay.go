@@ -14,8 +14,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/schemes"
 	"github.com/quorumlock/quorumlock/chaos/internal/sim"
 	"github.com/quorumlock/quorumlock/chaos/internal/tokenless"
-	"github.com/quorumlock/quorumlock/internal/cmdline"
 	"github.com/quorumlock/quorumlock/internal/manual"
+	"github.com/quorumlock/quorumlock/internal/servers/cmdline"
 )
 
 // replayFlags selects a simulated run by cell in a results file, or by cell and seed. A cell is a

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorumlock/quorumlock/chaos/internal/report"
-	"github.com/quorumlock/quorumlock/internal/cmdline"
+	"github.com/quorumlock/quorumlock/internal/servers/cmdline"
 )
 
 func reportCommand() *cobra.Command {

@@ -19,7 +19,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/odds"
 	"github.com/quorumlock/quorumlock/chaos/internal/report"
 	"github.com/quorumlock/quorumlock/chaos/internal/suite"
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 )
 
 // conclude ends a run of chaos: it prints the results, saves them, and writes the HTML report (the page). Its

@@ -21,8 +21,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/report"
 	"github.com/quorumlock/quorumlock/chaos/internal/suite"
-	"github.com/quorumlock/quorumlock/internal/prereq"
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/servers/prereq"
+	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 )
 
 // With --nodes auto, chaos falls back to whichever kind of masters works on the machine: "process" masters are

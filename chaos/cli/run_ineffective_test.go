@@ -14,22 +14,22 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/internal/mutants"
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 )
 
 // buildWithIneffectiveFaults builds a chaos program whose network faults and clock jumps do nothing, and returns
 // its path. Package mutants describes the format of the patches.
 func buildWithIneffectiveFaults(t *testing.T) string {
 	overlay, err := mutants.Apply("../..",
-		mutants.Mutant{Name: "proxy-cuts-nothing", Package: "internal/masters/proxy", Patch: "Cut() {\n...\n- p.cut = true"},
+		mutants.Mutant{Name: "proxy-cuts-nothing", Package: "internal/servers/masters/proxy", Patch: "Cut() {\n...\n- p.cut = true"},
 		mutants.Mutant{
 			Name:    "proxy-holds-nothing",
-			Package: "internal/masters/proxy",
+			Package: "internal/servers/masters/proxy",
 			Patch:   "Hold(dir Direction) {\n...\n- p.modes[dir] = hold",
 		},
 		mutants.Mutant{
 			Name:    "proxy-loses-no-reply",
-			Package: "internal/masters/proxy",
+			Package: "internal/servers/masters/proxy",
 			Patch:   "LoseReply() {\n...\n- p.loseReply = true",
 		},
 		// Without this, each run would wait for 20 seconds until the proxy holds the write. 1e9 ns is one second.
@@ -41,7 +41,7 @@ func buildWithIneffectiveFaults(t *testing.T) string {
 	)
 	require.NoError(t, err)
 
-	const library = "../../internal/masters/clocklib/clocklib.c"
+	const library = "../../internal/servers/masters/clocklib/clocklib.c"
 	source, err := os.ReadFile(library)
 	require.NoError(t, err)
 

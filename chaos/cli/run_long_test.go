@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/quorumlock/quorumlock/chaos/internal/suite"
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 )
 
 // The run without a guard loses an update, so the user sees the problem before the guards that address it.

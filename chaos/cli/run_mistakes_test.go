@@ -13,7 +13,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/internal/external/testlock"
 	"github.com/quorumlock/quorumlock/chaos/internal/suite"
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 )
 
 // A lockCase runs a lock from package testlock through a scenario.

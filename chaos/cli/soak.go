@@ -19,14 +19,14 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/check"
+	"github.com/quorumlock/quorumlock/chaos/internal/kinds"
 	"github.com/quorumlock/quorumlock/chaos/internal/nodes"
 	"github.com/quorumlock/quorumlock/chaos/internal/schemes"
 	"github.com/quorumlock/quorumlock/chaos/internal/soak"
 	"github.com/quorumlock/quorumlock/chaos/internal/suite"
 	"github.com/quorumlock/quorumlock/chaos/internal/suite/progress"
 	"github.com/quorumlock/quorumlock/chaos/internal/tokenless"
-	"github.com/quorumlock/quorumlock/internal/masters/kinds"
-	"github.com/quorumlock/quorumlock/internal/masters/probe"
+	"github.com/quorumlock/quorumlock/internal/servers/masters/probe"
 )
 
 // soakFlags holds the flags of chaos soak.

@@ -11,9 +11,9 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/nodes"
 	"github.com/quorumlock/quorumlock/chaos/internal/odds"
 	"github.com/quorumlock/quorumlock/chaos/internal/odds/spotcheck"
-	"github.com/quorumlock/quorumlock/internal/masters"
-	"github.com/quorumlock/quorumlock/internal/masters/docker"
-	"github.com/quorumlock/quorumlock/internal/masters/probe"
+	"github.com/quorumlock/quorumlock/internal/servers/masters"
+	"github.com/quorumlock/quorumlock/internal/servers/masters/docker"
+	"github.com/quorumlock/quorumlock/internal/servers/masters/probe"
 )
 
 func spotcheckCommand() *cobra.Command {

@@ -16,8 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/internal/live/agent"
-	"github.com/quorumlock/quorumlock/internal/child"
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/servers/child"
+	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 )
 
 // programVar makes this test binary run as the program.

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	_ "golang.org/x/sync/errgroup" // redsync's tests import it
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 )
 
 // This test runs redsync's own mutex tests against our client, through an adapter with redsync's API.

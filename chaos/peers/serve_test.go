@@ -19,8 +19,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/live/cluster"
 	"github.com/quorumlock/quorumlock/chaos/peers/locks"
 	"github.com/quorumlock/quorumlock/chaos/peers/servers"
-	"github.com/quorumlock/quorumlock/internal/testenv"
-	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
+	"github.com/quorumlock/quorumlock/internal/testing/testenv"
+	"github.com/quorumlock/quorumlock/internal/testing/testnet"
 )
 
 // "peers serve" runs one server of etcd, PostgreSQL or ZooKeeper for the harness. If that server stops

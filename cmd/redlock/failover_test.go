@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
+	"github.com/quorumlock/quorumlock/internal/testing/testnet"
 )
 
 // These tests imitate a managed Redis service with two servers, a primary and a standby that replicates it.

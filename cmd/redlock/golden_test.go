@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/internal/inject"
-	"github.com/quorumlock/quorumlock/internal/testenv/golden"
+	"github.com/quorumlock/quorumlock/internal/testing/golden"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )

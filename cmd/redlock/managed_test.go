@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorumlock/quorumlock/internal/masters/proxy"
-	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
+	"github.com/quorumlock/quorumlock/internal/servers/masters/proxy"
+	"github.com/quorumlock/quorumlock/internal/testing/testnet"
 )
 
 // These are the indexes of a managedRedis's servers, named for their roles at the start.

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 )
 
 // These tests restart a master that has the manual's redis.conf and a line for the default user. Many versions replay

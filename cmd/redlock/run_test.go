@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
+	"github.com/quorumlock/quorumlock/internal/testing/testnet"
 )
 
 // Many of these tests run politeJob or stubbornJob. Both print "started", and then each signal that they receive,

@@ -19,7 +19,7 @@
 //	compose         make up and make down
 //	await-masters   make up
 //	modules         lists the nested modules
-//	tool            runs a linter, or another tool of internal/tools/go.mod
+//	tool            runs a linter, or another tool of internal/testing/tools/go.mod
 //	progress        shows that a silent command is still running
 //
 // Three files are sourced, because they set environment variables:

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 )
 
 func TestMakePassesEachValueAsOneArgument(t *testing.T) {
@@ -94,7 +94,7 @@ func TestMakeRunsGoInACloneOfAnotherUser(t *testing.T) {
 			t.Setenv("GOENV", tt.goenv)
 
 			// go list asks git about a main package as go build does, but compiles nothing.
-			out := runRecipe(t, "go list ./internal/testnames && go env GOFLAGS", tt.arguments...)
+			out := runRecipe(t, "go list ./internal/testing/testnames && go env GOFLAGS", tt.arguments...)
 
 			assert.Contains(t, out, usersFlags)
 		})

@@ -7,7 +7,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/assert"
 
-	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
+	"github.com/quorumlock/quorumlock/internal/testing/testnet"
 )
 
 func TestSettleDeliversAnUnsetReplyAsAnError(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorumlock/quorumlock/internal/postgres"
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/servers/postgres"
+	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 )
 
 // database returns the PostgreSQL database that all tests share. It stops the test if PostgreSQL is

@@ -18,10 +18,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorumlock/quorumlock/internal/masters"
-	"github.com/quorumlock/quorumlock/internal/masters/masterstest"
-	"github.com/quorumlock/quorumlock/internal/testenv"
-	"github.com/quorumlock/quorumlock/internal/testproc"
+	"github.com/quorumlock/quorumlock/internal/servers/masters"
+	"github.com/quorumlock/quorumlock/internal/testing/masterstest"
+	"github.com/quorumlock/quorumlock/internal/testing/testenv"
+	"github.com/quorumlock/quorumlock/internal/testing/testproc"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/gooselock"
 )

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/internal/child"
+	"github.com/quorumlock/quorumlock/internal/servers/child"
 )
 
 // ErrProgram indicates that a lock program exited, failed to reply or violated the protocol.

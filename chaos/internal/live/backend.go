@@ -16,8 +16,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/live/cluster"
 	"github.com/quorumlock/quorumlock/chaos/internal/live/resource"
 	"github.com/quorumlock/quorumlock/internal/await"
-	"github.com/quorumlock/quorumlock/internal/masters"
-	"github.com/quorumlock/quorumlock/internal/masters/sentinel"
+	"github.com/quorumlock/quorumlock/internal/servers/masters"
+	"github.com/quorumlock/quorumlock/internal/servers/masters/sentinel"
 	"github.com/quorumlock/quorumlock/internal/transport"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/external"
 	"github.com/quorumlock/quorumlock/chaos/internal/live/agent"
 	"github.com/quorumlock/quorumlock/chaos/internal/schemes"
-	"github.com/quorumlock/quorumlock/internal/masters"
+	"github.com/quorumlock/quorumlock/internal/servers/masters"
 )
 
 // A busy machine stalls clients and masters. A stall is effectively a fault that the scenario did

@@ -9,9 +9,9 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/schemes"
-	"github.com/quorumlock/quorumlock/internal/masters/embedded"
-	"github.com/quorumlock/quorumlock/internal/masters/masterstest"
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/servers/masters/embedded"
+	"github.com/quorumlock/quorumlock/internal/testing/masterstest"
+	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 )
 
 // The lease outlasts the test, so only the fault can explain why master C lacks the lock's key.

@@ -7,10 +7,10 @@ import (
 	"testing"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/internal/kinds"
 	"github.com/quorumlock/quorumlock/chaos/internal/scenarios"
-	"github.com/quorumlock/quorumlock/internal/masters"
-	"github.com/quorumlock/quorumlock/internal/masters/kinds"
-	"github.com/quorumlock/quorumlock/internal/masters/masterstest"
+	"github.com/quorumlock/quorumlock/internal/servers/masters"
+	"github.com/quorumlock/quorumlock/internal/testing/masterstest"
 )
 
 // onEveryKind runs test on every kind of master, including containers, one kind at a time.

@@ -21,7 +21,7 @@ func TestLiveImportsNoSimulation(t *testing.T) {
 	for line := range strings.Lines(string(out)) {
 		paths := strings.Fields(line)
 		importer, dependencies := paths[0], paths[1:]
-		for _, simulation := range []string{"chaos/internal/sim", "internal/simredis", "internal/transport/memory"} {
+		for _, simulation := range []string{"chaos/internal/sim", "internal/testing/simredis", "internal/transport/memory"} {
 			assert.NotContains(t, dependencies, module+simulation, "dependencies of %s", importer)
 		}
 	}

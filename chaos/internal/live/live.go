@@ -15,7 +15,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/external"
 	"github.com/quorumlock/quorumlock/chaos/internal/live/cluster"
 	"github.com/quorumlock/quorumlock/chaos/internal/live/resource"
-	"github.com/quorumlock/quorumlock/internal/masters"
+	"github.com/quorumlock/quorumlock/internal/servers/masters"
 )
 
 // A Run specifies a scenario, the locking scheme to test, and the guard that protects the resource.

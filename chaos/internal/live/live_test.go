@@ -18,11 +18,11 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/live/resource"
 	"github.com/quorumlock/quorumlock/chaos/internal/scenarios"
 	"github.com/quorumlock/quorumlock/chaos/internal/schemes"
-	"github.com/quorumlock/quorumlock/internal/masters"
-	"github.com/quorumlock/quorumlock/internal/masters/embedded"
-	"github.com/quorumlock/quorumlock/internal/masters/kindstest"
-	"github.com/quorumlock/quorumlock/internal/masters/masterstest"
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/servers/masters"
+	"github.com/quorumlock/quorumlock/internal/servers/masters/embedded"
+	"github.com/quorumlock/quorumlock/internal/testing/kindstest"
+	"github.com/quorumlock/quorumlock/internal/testing/masterstest"
+	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 )
 
 // TestMain lets this test binary double as the client processes and as a lock program.

@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/check/figures"
 	"github.com/quorumlock/quorumlock/chaos/internal/live/agent"
 	"github.com/quorumlock/quorumlock/chaos/internal/live/resource"
-	"github.com/quorumlock/quorumlock/internal/masters"
+	"github.com/quorumlock/quorumlock/internal/servers/masters"
 	"github.com/quorumlock/quorumlock/internal/speed"
 )
 

@@ -7,7 +7,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/check/figures"
 	"github.com/quorumlock/quorumlock/chaos/internal/live/agent"
-	"github.com/quorumlock/quorumlock/internal/masters/sentinel"
+	"github.com/quorumlock/quorumlock/internal/servers/masters/sentinel"
 )
 
 // MeasureSentinel kills the master of a Sentinel group and measures how long it takes a

@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/external"
 	"github.com/quorumlock/quorumlock/chaos/internal/live/agent"
-	"github.com/quorumlock/quorumlock/internal/masters"
+	"github.com/quorumlock/quorumlock/internal/servers/masters"
 )
 
 // ErrNeverGranted indicates that a lock program refused every attempt without reporting an error.

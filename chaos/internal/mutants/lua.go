@@ -8,7 +8,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/quorumlock/quorumlock/internal/mutants/active"
+	"github.com/quorumlock/quorumlock/internal/testing/active"
 )
 
 //go:embed lua.txt

@@ -16,7 +16,7 @@ import (
 type Overlay map[string]string
 
 // importActive follows the package clause of a mutated file, on the same line.
-const importActive = `; import mutants "github.com/quorumlock/quorumlock/internal/mutants/active"`
+const importActive = `; import mutants "github.com/quorumlock/quorumlock/internal/testing/active"`
 
 // Apply returns an overlay for the module in root with all the given mutants applied at once. The
 // mutants must not overlap.

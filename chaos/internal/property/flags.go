@@ -9,7 +9,7 @@ import (
 	"flag"
 	"fmt"
 
-	"github.com/quorumlock/quorumlock/internal/cmdline"
+	"github.com/quorumlock/quorumlock/internal/servers/cmdline"
 )
 
 // Flags are the settings of one run of the properties.

@@ -19,7 +19,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/property/gen"
 	"github.com/quorumlock/quorumlock/chaos/internal/soak"
 	"github.com/quorumlock/quorumlock/internal/await"
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 )
 
 // RunOnServers runs a script on real servers. It fails the test if the run is unsafe or disagrees

@@ -16,9 +16,9 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/nodes"
 	"github.com/quorumlock/quorumlock/chaos/internal/property/execute"
 	"github.com/quorumlock/quorumlock/internal/await"
-	"github.com/quorumlock/quorumlock/internal/masters"
-	"github.com/quorumlock/quorumlock/internal/masters/embedded"
-	"github.com/quorumlock/quorumlock/internal/masters/probe"
+	"github.com/quorumlock/quorumlock/internal/servers/masters"
+	"github.com/quorumlock/quorumlock/internal/servers/masters/embedded"
+	"github.com/quorumlock/quorumlock/internal/servers/masters/probe"
 )
 
 // OpenServers returns the masters that -nodes selects. The first call opens them, and prints its

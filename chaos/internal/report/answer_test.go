@@ -13,8 +13,8 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/overview"
-	"github.com/quorumlock/quorumlock/internal/testenv"
-	"github.com/quorumlock/quorumlock/internal/testenv/golden"
+	"github.com/quorumlock/quorumlock/internal/testing/golden"
+	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 )
 
 // An answerStatement is a phrase of the report's answer, with the scenarios whose results support it.

@@ -14,7 +14,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/check/figures"
 	"github.com/quorumlock/quorumlock/chaos/internal/odds"
-	"github.com/quorumlock/quorumlock/internal/testenv/golden"
+	"github.com/quorumlock/quorumlock/internal/testing/golden"
 )
 
 // An example is a run with golden files. It lists only the reports that show something that no

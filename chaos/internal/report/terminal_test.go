@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 )
 
 func TestTerminalExplainsAPauseWhileAcquiringOnlyIfItsRowHeld(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/scenarios"
 	"github.com/quorumlock/quorumlock/chaos/internal/schemes"
 	"github.com/quorumlock/quorumlock/chaos/internal/sim"
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 )
 
 // A scenario is a script of client steps and faults. It runs with a scheme, which is a lock

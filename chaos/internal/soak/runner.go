@@ -19,7 +19,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/live/resource"
 	"github.com/quorumlock/quorumlock/chaos/internal/workload"
 	"github.com/quorumlock/quorumlock/internal/await"
-	"github.com/quorumlock/quorumlock/internal/masters"
+	"github.com/quorumlock/quorumlock/internal/servers/masters"
 	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock"
 )

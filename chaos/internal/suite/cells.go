@@ -26,8 +26,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/report"
 	"github.com/quorumlock/quorumlock/chaos/internal/suite/progress"
 	"github.com/quorumlock/quorumlock/chaos/internal/tokenless"
-	"github.com/quorumlock/quorumlock/internal/cmdline"
-	"github.com/quorumlock/quorumlock/internal/masters"
+	"github.com/quorumlock/quorumlock/internal/servers/cmdline"
+	"github.com/quorumlock/quorumlock/internal/servers/masters"
 )
 
 // A runResult holds what one run adds to a [Record].

@@ -14,8 +14,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/live"
 	"github.com/quorumlock/quorumlock/chaos/internal/report"
 	"github.com/quorumlock/quorumlock/chaos/internal/schemes"
-	"github.com/quorumlock/quorumlock/internal/masters"
-	"github.com/quorumlock/quorumlock/internal/masters/embedded"
+	"github.com/quorumlock/quorumlock/internal/servers/masters"
+	"github.com/quorumlock/quorumlock/internal/servers/masters/embedded"
 )
 
 // DefaultPauses is how long a complete run measures process pauses in each state, idle and busy.

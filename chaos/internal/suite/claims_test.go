@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/internal/report"
-	"github.com/quorumlock/quorumlock/internal/masters/embedded"
+	"github.com/quorumlock/quorumlock/internal/servers/masters/embedded"
 )
 
 func TestMeasureClaimsMeasuresPausesButNotTheDiskOnMiniredis(t *testing.T) {

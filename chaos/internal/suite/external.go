@@ -22,8 +22,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/live/cluster"
 	"github.com/quorumlock/quorumlock/chaos/internal/report"
 	"github.com/quorumlock/quorumlock/chaos/internal/schemes"
-	"github.com/quorumlock/quorumlock/internal/cmdline"
-	"github.com/quorumlock/quorumlock/internal/masters"
+	"github.com/quorumlock/quorumlock/internal/servers/cmdline"
+	"github.com/quorumlock/quorumlock/internal/servers/masters"
 )
 
 // An externalLock is a lock implemented by a separate program. It runs the same scenarios as the

@@ -14,7 +14,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/live/cluster"
 	"github.com/quorumlock/quorumlock/chaos/internal/scenarios"
-	"github.com/quorumlock/quorumlock/internal/cmdline"
+	"github.com/quorumlock/quorumlock/internal/servers/cmdline"
 )
 
 func TestParseLocksQuotesTheOptionForAShell(t *testing.T) {

@@ -12,10 +12,10 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/internal/check/figures"
 	"github.com/quorumlock/quorumlock/chaos/internal/live"
-	"github.com/quorumlock/quorumlock/internal/child"
-	"github.com/quorumlock/quorumlock/internal/masters"
-	"github.com/quorumlock/quorumlock/internal/masters/embedded"
-	"github.com/quorumlock/quorumlock/internal/masters/probe"
+	"github.com/quorumlock/quorumlock/internal/servers/child"
+	"github.com/quorumlock/quorumlock/internal/servers/masters"
+	"github.com/quorumlock/quorumlock/internal/servers/masters/embedded"
+	"github.com/quorumlock/quorumlock/internal/servers/masters/probe"
 )
 
 // A feature is a capability that some runs need but that real masters do not have on every machine.

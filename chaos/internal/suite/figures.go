@@ -8,7 +8,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/internal/live"
 	"github.com/quorumlock/quorumlock/chaos/internal/report"
-	"github.com/quorumlock/quorumlock/internal/masters"
+	"github.com/quorumlock/quorumlock/internal/servers/masters"
 )
 
 // addFigures adds the cost of each lock, which is reported only when all scenarios run.

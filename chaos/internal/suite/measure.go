@@ -17,7 +17,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/check/figures"
 	"github.com/quorumlock/quorumlock/chaos/internal/live"
-	"github.com/quorumlock/quorumlock/internal/masters"
+	"github.com/quorumlock/quorumlock/internal/servers/masters"
 )
 
 // measure takes the measurements for each run's scheme. Latency and throughput are measured first,

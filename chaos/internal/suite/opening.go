@@ -14,7 +14,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/live"
 	"github.com/quorumlock/quorumlock/chaos/internal/opening"
 	"github.com/quorumlock/quorumlock/chaos/internal/overview"
-	"github.com/quorumlock/quorumlock/internal/masters/embedded"
+	"github.com/quorumlock/quorumlock/internal/servers/masters/embedded"
 )
 
 // This file handles the runs that come first: the opening demonstration, followed by the overview

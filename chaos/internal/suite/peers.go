@@ -18,8 +18,8 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/live/cluster"
-	"github.com/quorumlock/quorumlock/internal/cmdline"
-	"github.com/quorumlock/quorumlock/internal/masters/probe"
+	"github.com/quorumlock/quorumlock/internal/servers/cmdline"
+	"github.com/quorumlock/quorumlock/internal/servers/masters/probe"
 	"github.com/quorumlock/quorumlock/internal/spelling"
 )
 

@@ -18,7 +18,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/sim"
 	"github.com/quorumlock/quorumlock/chaos/internal/suite/progress"
 	"github.com/quorumlock/quorumlock/chaos/internal/tokenless"
-	"github.com/quorumlock/quorumlock/internal/cmdline"
+	"github.com/quorumlock/quorumlock/internal/servers/cmdline"
 )
 
 // A Search specifies which combinations (cells) of scheme, fault, guard and workload to simulate,

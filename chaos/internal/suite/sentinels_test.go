@@ -13,9 +13,9 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/check/figures"
-	"github.com/quorumlock/quorumlock/internal/masters"
-	"github.com/quorumlock/quorumlock/internal/masters/embedded"
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/servers/masters"
+	"github.com/quorumlock/quorumlock/internal/servers/masters/embedded"
+	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 )
 
 func TestSentinelTimesStopRemovesTheServers(t *testing.T) {

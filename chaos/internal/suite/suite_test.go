@@ -18,7 +18,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/live/agent"
 	"github.com/quorumlock/quorumlock/chaos/internal/report"
 	"github.com/quorumlock/quorumlock/chaos/internal/schemes"
-	"github.com/quorumlock/quorumlock/internal/masters"
+	"github.com/quorumlock/quorumlock/internal/servers/masters"
 )
 
 // TestMain lets the test binary double as the client process that live runs start.

@@ -91,7 +91,7 @@ import (
 	"go.etcd.io/etcd/api/v3/version"
 
 	"github.com/quorumlock/quorumlock/chaos/peers/locks"
-	"github.com/quorumlock/quorumlock/internal/masters"
+	"github.com/quorumlock/quorumlock/internal/servers/masters"
 )
 
 // Settings specifies how long a benchmark runs and which programs it starts.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorumlock/quorumlock/internal/masters/proxy"
+	"github.com/quorumlock/quorumlock/internal/servers/masters/proxy"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 

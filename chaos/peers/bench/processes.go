@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/internal/await"
-	"github.com/quorumlock/quorumlock/internal/masters"
+	"github.com/quorumlock/quorumlock/internal/servers/masters"
 )
 
 // CompareProcesses benchmarks processes competing for a single lock, once for each process count in

@@ -12,7 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/quorumlock/quorumlock/internal/postgres"
+	"github.com/quorumlock/quorumlock/internal/servers/postgres"
 )
 
 var postgreSQL = Kind{

@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/internal/await"
-	"github.com/quorumlock/quorumlock/internal/child"
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/servers/child"
+	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 )
 
 // mysqlServer returns the server named by QUORUMLOCK_MYSQL_DSN. Without one, MariaDB executes the

@@ -20,9 +20,9 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorumlock/quorumlock/internal/child"
-	"github.com/quorumlock/quorumlock/internal/testenv"
-	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
+	"github.com/quorumlock/quorumlock/internal/servers/child"
+	"github.com/quorumlock/quorumlock/internal/testing/testenv"
+	"github.com/quorumlock/quorumlock/internal/testing/testnet"
 )
 
 // A server runs the script. Its clock moves only when the test sets it, so every time and every

@@ -1,6 +1,6 @@
 // Package simtest tests the whole client in virtual time. It has no code for programs to import.
 // Each run exercises the client's public API, real go-redis clients, and in-memory masters that
-// execute the production script (see package internal/simredis).
+// execute the production script (see package internal/testing/simredis).
 //
 // The search generates random plans made up of clients, calls, options and faults. Every guarantee
 // in redlock/doc.go and docs/design/guarantees.md has a checker that is applied to every plan.

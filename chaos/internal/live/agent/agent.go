@@ -24,10 +24,10 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/external"
-	"github.com/quorumlock/quorumlock/internal/child"
-	"github.com/quorumlock/quorumlock/internal/masters"
-	"github.com/quorumlock/quorumlock/internal/masters/proxy"
-	"github.com/quorumlock/quorumlock/internal/masters/sentinel"
+	"github.com/quorumlock/quorumlock/internal/servers/child"
+	"github.com/quorumlock/quorumlock/internal/servers/masters"
+	"github.com/quorumlock/quorumlock/internal/servers/masters/proxy"
+	"github.com/quorumlock/quorumlock/internal/servers/masters/sentinel"
 )
 
 // Config describes a client.

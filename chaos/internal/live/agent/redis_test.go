@@ -8,12 +8,12 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorumlock/quorumlock/internal/masters"
-	"github.com/quorumlock/quorumlock/internal/masters/embedded"
-	"github.com/quorumlock/quorumlock/internal/masters/kindstest"
-	"github.com/quorumlock/quorumlock/internal/masters/masterstest"
-	"github.com/quorumlock/quorumlock/internal/masters/proxy"
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/servers/masters"
+	"github.com/quorumlock/quorumlock/internal/servers/masters/embedded"
+	"github.com/quorumlock/quorumlock/internal/servers/masters/proxy"
+	"github.com/quorumlock/quorumlock/internal/testing/kindstest"
+	"github.com/quorumlock/quorumlock/internal/testing/masterstest"
+	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 )
 
 // Do selects a master by its index. In these tests, only master A exists.

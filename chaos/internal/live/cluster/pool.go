@@ -8,8 +8,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/quorumlock/quorumlock/internal/child"
-	"github.com/quorumlock/quorumlock/internal/masters"
+	"github.com/quorumlock/quorumlock/internal/servers/child"
+	"github.com/quorumlock/quorumlock/internal/servers/masters"
 )
 
 // A Pool manages the clusters of one [System]. It is safe for concurrent use.

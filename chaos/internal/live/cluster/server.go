@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quorumlock/quorumlock/internal/child"
-	"github.com/quorumlock/quorumlock/internal/masters"
+	"github.com/quorumlock/quorumlock/internal/servers/child"
+	"github.com/quorumlock/quorumlock/internal/servers/masters"
 )
 
 // A Server is a member of a [Cluster]. It is not safe for concurrent use.

@@ -20,14 +20,14 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/live/resource"
 	"github.com/quorumlock/quorumlock/internal/lockctx"
-	"github.com/quorumlock/quorumlock/internal/masters"
-	"github.com/quorumlock/quorumlock/internal/masters/embedded"
-	"github.com/quorumlock/quorumlock/internal/masters/kindstest"
-	"github.com/quorumlock/quorumlock/internal/masters/masterstest"
-	"github.com/quorumlock/quorumlock/internal/masters/proxy"
-	"github.com/quorumlock/quorumlock/internal/postgres"
-	"github.com/quorumlock/quorumlock/internal/testenv"
-	"github.com/quorumlock/quorumlock/internal/testenv/testnet"
+	"github.com/quorumlock/quorumlock/internal/servers/masters"
+	"github.com/quorumlock/quorumlock/internal/servers/masters/embedded"
+	"github.com/quorumlock/quorumlock/internal/servers/masters/proxy"
+	"github.com/quorumlock/quorumlock/internal/servers/postgres"
+	"github.com/quorumlock/quorumlock/internal/testing/kindstest"
+	"github.com/quorumlock/quorumlock/internal/testing/masterstest"
+	"github.com/quorumlock/quorumlock/internal/testing/testenv"
+	"github.com/quorumlock/quorumlock/internal/testing/testnet"
 )
 
 // needPostgres skips the test unless PostgreSQL is installed.

@@ -43,7 +43,7 @@ import (
 	"slices"
 
 	"github.com/quorumlock/quorumlock/chaos/internal/sim"
-	"github.com/quorumlock/quorumlock/internal/mutants/active"
+	"github.com/quorumlock/quorumlock/internal/testing/active"
 )
 
 func main() {

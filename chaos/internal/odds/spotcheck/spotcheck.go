@@ -14,7 +14,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/internal/odds"
 	"github.com/quorumlock/quorumlock/internal/await"
-	"github.com/quorumlock/quorumlock/internal/masters"
+	"github.com/quorumlock/quorumlock/internal/servers/masters"
 )
 
 // Address holds the inputs common to all cases, in the format of [odds.Numbers.Address]. They are

@@ -11,10 +11,10 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/odds"
 	"github.com/quorumlock/quorumlock/internal/await"
-	"github.com/quorumlock/quorumlock/internal/masters"
-	"github.com/quorumlock/quorumlock/internal/masters/proxy"
-	"github.com/quorumlock/quorumlock/internal/masters/sentinel"
 	"github.com/quorumlock/quorumlock/internal/rejoin"
+	"github.com/quorumlock/quorumlock/internal/servers/masters"
+	"github.com/quorumlock/quorumlock/internal/servers/masters/proxy"
+	"github.com/quorumlock/quorumlock/internal/servers/masters/sentinel"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/redlock"
 )

@@ -20,7 +20,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/overview"
 	"github.com/quorumlock/quorumlock/chaos/internal/play"
 	"github.com/quorumlock/quorumlock/chaos/internal/report"
-	"github.com/quorumlock/quorumlock/internal/testenv"
+	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 )
 
 // testEngine builds the playground's engine once for all tests.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/quorumlock/quorumlock/internal/simredis"
+	"github.com/quorumlock/quorumlock/internal/testing/simredis"
 	"github.com/quorumlock/quorumlock/redlock/internal/simtest/internal/plan"
 	"github.com/quorumlock/quorumlock/redlock/internal/simtest/internal/world"
 )

@@ -1,0 +1,12 @@
+//go:build containers
+
+package kindstest
+
+import (
+	"github.com/quorumlock/quorumlock/internal/servers/masters"
+	"github.com/quorumlock/quorumlock/internal/servers/masters/docker"
+)
+
+// A container takes about a second to start, so the container variants of the tests run separately,
+// with make test-containers.
+func init() { kinds = []masters.Kind{docker.Kind} }
