@@ -51,7 +51,7 @@ jobs:
             .ci/install
             go get github.com/redis/go-redis/v9@latest
             go mod tidy
-            go test ./redlock ./internal/transport ./redlock/diagnosis ./cmd/redlock
+            go test ./redlock ./internal/transport ./internal/diagnosis ./cmd/redlock
             for adapter in $(dirname redlock/*/go.mod); do
               go -C "$adapter" get -t -u ./...
               go -C "$adapter" test ./...

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/quorumlock/quorumlock/chaos/peers/locks"
+	"github.com/quorumlock/quorumlock/chaos/peers/internal/locks"
 	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 )
 

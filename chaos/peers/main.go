@@ -16,9 +16,9 @@ import (
 	"github.com/redis/go-redis/v9/logging"
 	"github.com/spf13/cobra"
 
-	"github.com/quorumlock/quorumlock/chaos/peers/bench"
-	"github.com/quorumlock/quorumlock/chaos/peers/locks"
-	"github.com/quorumlock/quorumlock/chaos/peers/servers"
+	"github.com/quorumlock/quorumlock/chaos/peers/internal/bench"
+	"github.com/quorumlock/quorumlock/chaos/peers/internal/locks"
+	"github.com/quorumlock/quorumlock/chaos/peers/internal/servers"
 )
 
 func main() {

@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorumlock/quorumlock/chaos/peers/locks"
+	"github.com/quorumlock/quorumlock/chaos/peers/internal/locks"
 )
 
 func TestListIncludesLibraryVersions(t *testing.T) {

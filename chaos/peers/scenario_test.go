@@ -13,7 +13,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/live"
 	"github.com/quorumlock/quorumlock/chaos/internal/overview"
 	"github.com/quorumlock/quorumlock/chaos/internal/scenarios"
-	"github.com/quorumlock/quorumlock/chaos/peers/locks"
+	"github.com/quorumlock/quorumlock/chaos/peers/internal/locks"
 	"github.com/quorumlock/quorumlock/internal/servers/masters"
 	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 )

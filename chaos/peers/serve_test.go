@@ -17,8 +17,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/quorumlock/quorumlock/chaos/internal/live/cluster"
-	"github.com/quorumlock/quorumlock/chaos/peers/locks"
-	"github.com/quorumlock/quorumlock/chaos/peers/servers"
+	"github.com/quorumlock/quorumlock/chaos/peers/internal/locks"
+	"github.com/quorumlock/quorumlock/chaos/peers/internal/servers"
 	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 	"github.com/quorumlock/quorumlock/internal/testing/testnet"
 )

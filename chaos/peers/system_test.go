@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/internal/live/cluster"
-	"github.com/quorumlock/quorumlock/chaos/peers/locks"
-	"github.com/quorumlock/quorumlock/chaos/peers/servers"
+	"github.com/quorumlock/quorumlock/chaos/peers/internal/locks"
+	"github.com/quorumlock/quorumlock/chaos/peers/internal/servers"
 	"github.com/quorumlock/quorumlock/internal/servers/masters"
 	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 )

@@ -33,7 +33,7 @@ func TestScriptsPassTheLinter(t *testing.T) {
 	// Each file on its own.
 	const noStdin = ""
 	lint(noStdin, "scripts", "--ignore", "2", "3") // unused variables and values, which other files may use
-	lint(noStdin, "../../redlock/diagnosis/check.lua")
+	lint(noStdin, "../../internal/diagnosis/check.lua")
 
 	// The joined scripts, without the headers that declare names from other files.
 	directives := regexp.MustCompile(`-- luacheck:.*`)

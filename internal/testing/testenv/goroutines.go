@@ -30,7 +30,7 @@ func NoMoreGoroutines(t testing.TB, limit int) {
 // proxies, which run several per connection.
 func ClientGoroutines() (n int) {
 	for stack := range strings.SplitSeq(stacks(), "\n\n") {
-		if !strings.Contains(stack, "/alicebob/miniredis/") && !strings.Contains(stack, "/internal/masters/proxy.") {
+		if !strings.Contains(stack, "/alicebob/miniredis/") && !strings.Contains(stack, "/masters/proxy.") {
 			n++
 		}
 	}

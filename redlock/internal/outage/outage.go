@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/internal/checked"
+	"github.com/quorumlock/quorumlock/internal/diagnosis"
 	"github.com/quorumlock/quorumlock/internal/dial"
 	"github.com/quorumlock/quorumlock/internal/transport"
-	"github.com/quorumlock/quorumlock/redlock/diagnosis"
 	"github.com/quorumlock/quorumlock/redlock/internal/link"
 )
 

@@ -122,7 +122,7 @@ func (r *recorder) checkGoroutines(limit allowedGoroutines) (found bool) {
 	for stack := range strings.SplitSeq(allStacks(), "\n\n") {
 		frames, _, _ := strings.Cut(stack, "\ncreated by ")
 		ours := ourFunction.FindAllString(frames, -1)
-		belongsToCheck := strings.Contains(frames, "/redlock/diagnosis.") ||
+		belongsToCheck := strings.Contains(frames, "/internal/diagnosis.") ||
 			strings.Contains(frames, "transport.(*worker).look")
 		awaitsReply := strings.Contains(frames, "/go-redis/") &&
 			strings.Contains(frames, "transport.(*worker).exchange")
@@ -143,7 +143,7 @@ func (r *recorder) checkGoroutines(limit allowedGoroutines) (found bool) {
 }
 
 // ourFunction matches the client's functions in a stack trace.
-var ourFunction = regexp.MustCompile(`/(redlock|redlock/diagnosis|internal/transport|redlock/internal/` +
+var ourFunction = regexp.MustCompile(`/(redlock|internal/diagnosis|internal/transport|redlock/internal/` +
 	`(queue|lease|link|round|handover|gap|resend|entry|overlap|otherlist|inspect))\.(\(\*\w+\)\.)?\w+`)
 
 // allStacks returns the stack traces of all goroutines.

@@ -7,8 +7,8 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/assert"
 
+	"github.com/quorumlock/quorumlock/internal/diagnosis"
 	"github.com/quorumlock/quorumlock/internal/transport"
-	"github.com/quorumlock/quorumlock/redlock/diagnosis"
 )
 
 // A client writes a summary of its list of masters and its quorum, called a stamp, into each lock value.

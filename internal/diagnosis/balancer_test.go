@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorumlock/quorumlock/internal/diagnosis"
 	"github.com/quorumlock/quorumlock/internal/testing/testnet"
-	"github.com/quorumlock/quorumlock/redlock/diagnosis"
 )
 
 // Two run_ids at one address usually mean a load balancer, but a restart changes the run_id too.

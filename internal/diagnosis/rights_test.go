@@ -9,8 +9,8 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/assert"
 
+	"github.com/quorumlock/quorumlock/internal/diagnosis"
 	"github.com/quorumlock/quorumlock/internal/misconfig"
-	"github.com/quorumlock/quorumlock/redlock/diagnosis"
 )
 
 func TestExamineNamesTheSettingOrPermissionToChange(t *testing.T) {

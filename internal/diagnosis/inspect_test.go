@@ -8,10 +8,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorumlock/quorumlock/internal/diagnosis"
 	"github.com/quorumlock/quorumlock/internal/servers/masters"
 	"github.com/quorumlock/quorumlock/internal/testing/masterstest"
 	"github.com/quorumlock/quorumlock/internal/testing/testenv"
-	"github.com/quorumlock/quorumlock/redlock/diagnosis"
 )
 
 // examineVersions examines a fake Redis and a fake Valkey server of each version. It checks that the

@@ -10,11 +10,11 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorumlock/quorumlock/internal/diagnosis"
 	"github.com/quorumlock/quorumlock/internal/servers/masters"
 	"github.com/quorumlock/quorumlock/internal/testing/masterstest"
 	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 	"github.com/quorumlock/quorumlock/internal/transport"
-	"github.com/quorumlock/quorumlock/redlock/diagnosis"
 )
 
 func TestMain(m *testing.M) { os.Exit(testenv.FailOnBlockedGoroutines(masterstest.Main(m))) }

@@ -12,8 +12,8 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/assert"
 
+	"github.com/quorumlock/quorumlock/internal/diagnosis"
 	"github.com/quorumlock/quorumlock/internal/testing/testnet"
-	"github.com/quorumlock/quorumlock/redlock/diagnosis"
 )
 
 // failingDialer returns a dialer that fails with err, and never connects.

@@ -7,7 +7,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/assert"
 
-	"github.com/quorumlock/quorumlock/redlock/diagnosis"
+	"github.com/quorumlock/quorumlock/internal/diagnosis"
 )
 
 func TestDialTimeoutIgnoresTheGoRedisDefault(t *testing.T) {

@@ -90,7 +90,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/version"
 
-	"github.com/quorumlock/quorumlock/chaos/peers/locks"
+	"github.com/quorumlock/quorumlock/chaos/peers/internal/locks"
 	"github.com/quorumlock/quorumlock/internal/servers/masters"
 )
 
