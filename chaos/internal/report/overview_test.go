@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/internal/english"
 	"github.com/quorumlock/quorumlock/chaos/internal/overview"
 )
 
@@ -142,7 +143,7 @@ func TestOverviewAnswersWhetherALockSurvivesFromTheRunsWithoutAGuard(t *testing.
 	questions := r.overview().Questions
 
 	assert.Equal(t, "no, no"+unexpectedMark, textsOf(questions[len(questions)-1]))
-	assert.Contains(t, sentences(r.answer()...), "WHERE version", "the advice on optimistic locking must stay")
+	assert.Contains(t, english.Sentences(r.answer()...), "WHERE version", "the advice on optimistic locking must stay")
 }
 
 func TestOverviewQualifiesAYesIfABareMajorityWouldNotSurvive(t *testing.T) {
@@ -182,7 +183,7 @@ func TestOverviewLeavesAQuestionOpenIfStoredResultsLackItsScenario(t *testing.T)
 	questions := r.overview().Questions
 
 	assert.Equal(t, "not run, not run", textsOf(questions[len(questions)-1]))
-	assert.Contains(t, sentences(r.answer()...), "WHERE version", "the advice on optimistic locking must stay")
+	assert.Contains(t, english.Sentences(r.answer()...), "WHERE version", "the advice on optimistic locking must stay")
 }
 
 func TestOverviewIgnoresRunsThatItsCellsDoNotNeed(t *testing.T) {
@@ -209,6 +210,24 @@ func TestOverviewMarksASimulatedCellLikeARealOne(t *testing.T) {
 	for i, row := range allRows(r) {
 		assert.Equal(t, textsOf(want[i]), textsOf(row), row.Label)
 		assert.Equal(t, row.Label+" (simulated)", row.Heading())
+	}
+}
+
+func TestOverviewKeepsItsColumnsInATerminalIfRowsAreSimulated(t *testing.T) {
+	r := overviewRun()
+	for i := range r.Cells {
+		c := &r.Cells[i]
+		c.Verdict, c.Expected, c.Why = chaos.Inconclusive, chaos.Inconclusive, "the masters are not its own"
+	}
+	table := r.overview()
+
+	lines := table.lines("")
+
+	head := slices.IndexFunc(lines, func(line string) bool { return strings.HasPrefix(line, table.Where) })
+	column := strings.Index(lines[head], table.Columns[0].Servers)
+	assert.LessOrEqual(t, len(lines[head]), screenWidth)
+	for i, row := range table.Rows {
+		assert.Equal(t, column, strings.Index(lines[head+1+i], row.Cells[0].Text), lines[head+1+i])
 	}
 }
 

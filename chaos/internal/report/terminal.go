@@ -32,7 +32,7 @@ func (r Results) Terminal(w io.Writer) error {
 // the two lines printed after them.
 func (r Results) summary() []string {
 	blank := []string{""}
-	lines := paragraph(sentences(r.caveats(), r.expectations()))
+	lines := paragraph(english.Sentences(r.caveats(), r.expectations()))
 	if conclusion := r.conclusion(); conclusion != "" {
 		lines = slices.Concat(lines, blank, paragraph(conclusion))
 	}
@@ -77,20 +77,26 @@ func (r Results) expectations() string {
 // lines formats both overview tables for a terminal, with the remark above them. To fit the screen,
 // each pair of columns shares a heading.
 func (t overviewTable) lines(remark string) []string {
-	const labelWidth, questionWidth = 41, 59
+	const questionWidth = 59
+	labelWidth, oneWidth, fiveWidth := 41, 10, 8 // these fill the screen's width
+	for _, row := range t.Rows {
+		if n := len(row.Heading()); n > labelWidth { // it says where the row ran
+			labelWidth, oneWidth = n, len(t.Columns[0].Servers)
+		}
+	}
 	servers := []string{t.Where}
 	for _, column := range t.Columns {
 		servers = append(servers, column.Servers)
 	}
 	line := func(s []string) string {
-		return fmt.Sprintf("%-*s %-10s %-8s %-10s %s", labelWidth, s[0], s[1], s[2], s[3], s[4])
+		return fmt.Sprintf("%-*s %-*s %-*s %-*s %s", labelWidth, s[0], oneWidth, s[1], fiveWidth, s[2], oneWidth, s[3], s[4])
 	}
-	head := fmt.Sprintf("%-*s %-19s %s", labelWidth, t.Title, t.Columns[0].Check(), t.Columns[2].Check())
-	lines := paragraph(sentences(fencingNote.Text, tableAbout))
+	head := fmt.Sprintf("%-*s %-*s %s", labelWidth, t.Title, oneWidth+1+fiveWidth, t.Columns[0].Check(), t.Columns[2].Check())
+	lines := paragraph(english.Sentences(fencingNote.Text, tableAbout))
 	if t.rowHeld(pauseInAcquire) { // above the table, because the screen below it is full
 		lines = append(append(lines, ""), paragraph(elapsedTimeCheck)...)
 	}
-	if text := sentences(t.Restart.Text, remark); text != "" {
+	if text := english.Sentences(t.Restart.Text, remark); text != "" {
 		lines = append(append(lines, ""), paragraph(text)...)
 	}
 	lines = append(lines, "", head, line(servers))
@@ -101,7 +107,7 @@ func (t overviewTable) lines(remark string) []string {
 		lines = append(lines, paragraph(note.Text)...)
 	}
 	if t.Tokens.Result != "" {
-		lines = append(append(lines, ""), paragraph(sentences(t.Tokens.Result, t.Tokens.Text))...)
+		lines = append(append(lines, ""), paragraph(english.Sentences(t.Tokens.Result, t.Tokens.Text))...)
 	}
 	lines = append(lines, "")
 	for _, row := range t.questionTexts() {
@@ -287,7 +293,7 @@ func indented(prefix, text string, width int) (lines []string) {
 // wrap splits text at word boundaries into lines that fit width. A word that is longer than width
 // gets a line of its own. Empty text yields one empty line.
 func wrap(text string, width int) []string {
-	return fill(wordPattern.FindAllString(sentences(text), -1), width)
+	return fill(wordPattern.FindAllString(english.Sentences(text), -1), width)
 }
 
 // fill is like wrap, for text that is already split into words.
