@@ -163,7 +163,7 @@ func TestRunIsInconclusiveIfNothingWasSelectedForALockThatItShouldTest(t *testin
 func TestCountCombinationsGivesTheReasonForEachImpossibleOne(t *testing.T) {
 	noLease := report.Cell{World: report.Live, Verdict: chaos.Inconclusive, Expected: chaos.Inconclusive, Why: "the lock has no lease"}
 	noReplica := noLease
-	noReplica.Why = "start a replica: masters of this kind cannot have replicas"
+	noReplica.Why, noReplica.LacksFault = "no replica can be started", true
 	results := report.Results{Cells: []report.Cell{{World: report.Live}, noLease, noReplica, noReplica, {World: report.Sim}}}
 	assert.NotContains(t, countCombinations(results), "real Redis")
 

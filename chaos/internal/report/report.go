@@ -102,6 +102,9 @@ type Cell struct {
 
 	StallMS float64 `json:"stall_ms,omitempty"` // Live: longest machine stall in the last run
 	Busy    bool    `json:"busy,omitempty"`     // Live: that stall made the cell inconclusive
+
+	// Live: masters of this kind cannot have the fault. Only the run's own summary needs it.
+	LacksFault bool `json:"-"`
 }
 
 // AsExpected reports whether the cell has its expected verdict. If there is no expectation, any

@@ -307,6 +307,7 @@ func cellOfRun(r live.Run, result live.Result, expected chaos.Outcome) report.Ce
 		cell.Reached = 1
 	} else if !cell.Busy {
 		cell.Why = masters.Reason(result.Err)
+		cell.LacksFault = errors.Is(result.Err, masters.ErrKind)
 	}
 	if result.Available {
 		cell.Available = 1
