@@ -43,21 +43,3 @@ func Each[T any](items []T, f func(T) error) error {
 	running.Wait()
 	return errors.Join(errs...)
 }
-
-// All calls f concurrently for each i in [0, n) and waits for the calls to return. The first error
-// cancels the other calls and is returned. If ctx is done first, All returns the context's cause,
-// even if every call succeeds.
-func All(ctx context.Context, n int, f func(ctx context.Context, i int) error) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	var running sync.WaitGroup
-	for i := range n {
-		running.Go(func() {
-			if err := f(ctx, i); err != nil {
-				cancel(err)
-			}
-		})
-	}
-	running.Wait()
-	return context.Cause(ctx)
-}

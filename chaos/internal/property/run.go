@@ -6,7 +6,6 @@ package property
 // that a busy machine has only left inconclusive is reported and does not count as evidence.
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -15,10 +14,11 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/quorumlock/quorumlock/chaos/internal/property/execute"
 	"github.com/quorumlock/quorumlock/chaos/internal/property/gen"
 	"github.com/quorumlock/quorumlock/chaos/internal/soak"
-	"github.com/quorumlock/quorumlock/internal/await"
 	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 )
 
@@ -38,19 +38,20 @@ func (env *Env) runAllOnServers(t *testing.T, scripts []gen.Script, sys execute.
 
 	const maxConcurrent = 8
 	runs := make([]execute.Run, len(scripts))
-	slots := make(chan struct{}, maxConcurrent)
 	var ended atomic.Int32
 	stopProgress := soak.Every(10*time.Second, func() {
 		fmt.Fprintf(os.Stderr, "   ... %d of %d cases done\n", ended.Load(), len(scripts))
 	})
-	err = await.All(t.Context(), len(scripts), func(ctx context.Context, i int) (err error) {
-		slots <- struct{}{}
-		defer func() { <-slots }()
-
-		runs[i], err = env.Compare(ctx, scripts[i], sys, pools)
-		ended.Add(1)
-		return err
-	})
+	comparisons, ctx := errgroup.WithContext(t.Context())
+	comparisons.SetLimit(maxConcurrent)
+	for i, script := range scripts {
+		comparisons.Go(func() (err error) {
+			runs[i], err = env.Compare(ctx, script, sys, pools)
+			ended.Add(1)
+			return err
+		})
+	}
+	err = comparisons.Wait()
 	stopProgress()
 	if f, failed := errors.AsType[*execute.Failure](err); failed {
 		env.Fail(t, f.Violated, env.ShrinkOnServers(t.Context(), f.Run, f.Violated, pools))

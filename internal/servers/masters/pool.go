@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/quorumlock/quorumlock/internal/await"
 )
 
@@ -114,21 +116,28 @@ func (p *Pool) Take(ctx context.Context, n int, persistence Persistence) ([]*Mas
 // masters that have been idle longest and waits if they are not yet old enough.
 func (p *Pool) TakeAged(ctx context.Context, minUptime time.Duration, modes ...Persistence) ([]*Master, error) {
 	all := make([]*Master, len(modes))
-	err := await.All(ctx, len(modes), func(ctx context.Context, i int) error {
-		start, err := p.prepare(ctx, modes[i])
-		if err != nil {
-			return err
-		}
-		startNew := func() (*Master, error) { return start(ctx, Name(i)) }
-		all[i], err = p.stock.Take(slot{Name(i), modes[i]}, minUptime > 0, startNew)
-		if err == nil && minUptime > 0 {
-			err = all[i].awaitUptime(ctx, minUptime)
-		}
-		if err != nil {
-			return fmt.Errorf("master %s: %w", Name(i), err)
-		}
-		return nil
-	})
+	takes, taking := errgroup.WithContext(ctx)
+	for i, mode := range modes {
+		takes.Go(func() error {
+			start, err := p.prepare(taking, mode)
+			if err != nil {
+				return err
+			}
+			startNew := func() (*Master, error) { return start(taking, Name(i)) }
+			all[i], err = p.stock.Take(slot{Name(i), mode}, minUptime > 0, startNew)
+			if err == nil && minUptime > 0 {
+				err = all[i].awaitUptime(taking, minUptime)
+			}
+			if err != nil {
+				return fmt.Errorf("master %s: %w", Name(i), err)
+			}
+			return nil
+		})
+	}
+	err := takes.Wait()
+	if ctx.Err() != nil {
+		err = context.Cause(ctx)
+	}
 	if err == nil && minUptime == 0 {
 		err = p.levelAges(ctx, all, modes)
 	}

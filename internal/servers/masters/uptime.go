@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/quorumlock/quorumlock/internal/await"
 )
 
@@ -46,27 +48,35 @@ func (p *Pool) levelAges(ctx context.Context, all []*Master, modes []Persistence
 		return nil
 	}
 	ages := make([]time.Duration, len(all))
-	err := await.All(ctx, len(all), func(ctx context.Context, i int) (err error) {
-		ages[i], err = all[i].Uptime(ctx)
-		return err
-	})
+	var reads errgroup.Group
+	for i, m := range all {
+		reads.Go(func() (err error) {
+			ages[i], err = m.Uptime(ctx)
+			return err
+		})
+	}
+	err := reads.Wait()
 	if youngest := slices.Min(ages); err != nil || youngest > settled || slices.Max(ages)-youngest <= maxSpread {
 		return err
 	}
-	return await.All(ctx, len(all), func(ctx context.Context, i int) error {
-		if ages[i] < maxSpread {
-			return nil
+	replacements, ctx := errgroup.WithContext(ctx)
+	for i, age := range ages {
+		if age < maxSpread {
+			continue
 		}
-		start, err := p.prepare(ctx, modes[i])
-		if err != nil {
+		replacements.Go(func() error {
+			start, err := p.prepare(ctx, modes[i])
+			if err != nil {
+				return err
+			}
+			if err := p.stock.Return(all[i], false); err != nil {
+				return err
+			}
+			all[i], err = p.stock.Add(slot{Name(i), modes[i]}, func() (*Master, error) { return start(ctx, Name(i)) })
 			return err
-		}
-		if err := p.stock.Return(all[i], false); err != nil {
-			return err
-		}
-		all[i], err = p.stock.Add(slot{Name(i), modes[i]}, func() (*Master, error) { return start(ctx, Name(i)) })
-		return err
-	})
+		})
+	}
+	return replacements.Wait()
 }
 
 func (m *Master) awaitUptime(ctx context.Context, minUptime time.Duration) error {

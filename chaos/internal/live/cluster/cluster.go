@@ -17,6 +17,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/quorumlock/quorumlock/internal/await"
 	"github.com/quorumlock/quorumlock/internal/servers/masters"
 )
@@ -71,9 +73,11 @@ func (c *Cluster) start(ctx context.Context, system System, folder *masters.Fold
 			return err
 		}
 	}
-	return await.All(ctx, len(c.Servers), func(ctx context.Context, i int) error {
-		return c.Servers[i].start(ctx)
-	})
+	starts, ctx := errgroup.WithContext(ctx)
+	for _, s := range c.Servers {
+		starts.Go(func() error { return s.start(ctx) })
+	}
+	return starts.Wait()
 }
 
 // Leader waits until the cluster has a leader and returns it. A single server has no leader, and

@@ -9,7 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorumlock/quorumlock/internal/await"
+	"golang.org/x/sync/errgroup"
+
 	"github.com/quorumlock/quorumlock/internal/servers/masters"
 )
 
@@ -87,10 +88,14 @@ func (c contest) round(ctx context.Context, processes int, j job, s *score) erro
 	j.Start = time.Now().Add(10 * time.Millisecond)
 	j.End = j.Start.Add(c.Interval)
 	outcomes := make([]outcome, processes)
-	if err := await.All(ctx, processes, func(ctx context.Context, i int) (err error) {
-		outcomes[i], err = c.workers[i].ask(ctx, j)
-		return err
-	}); err != nil {
+	workers, working := errgroup.WithContext(ctx)
+	for i := range processes {
+		workers.Go(func() (err error) {
+			outcomes[i], err = c.workers[i].ask(working, j)
+			return err
+		})
+	}
+	if err := workers.Wait(); err != nil {
 		return err
 	}
 	total, fewest := outcome{}, outcomes[0].Grants
