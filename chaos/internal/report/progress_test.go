@@ -10,9 +10,9 @@ import (
 )
 
 // A progress defect, such as a starved waiter, corrupts no data. Each report mentions it once.
-func TestOutputsShowProgressApartFromTheAdvice(t *testing.T) {
+func TestOutputsShowProgressApartFromTheAnswer(t *testing.T) {
 	r, _ := madeUpRun(runSize{searchedFaults: 3})
-	advice := r.advice()
+	answer := r.answer()
 	r.Cells = append(r.Cells, Cell{
 		World: Progress, Fault: "network-stall", Scheme: fiveMasters, Guard: chaos.NoGuard,
 		Verdict: chaos.Breaks, Expected: chaos.Breaks, Others: "a client is passed over",
@@ -24,5 +24,5 @@ func TestOutputsShowProgressApartFromTheAdvice(t *testing.T) {
 	for _, output := range outputs {
 		assert.Equal(t, 1, strings.Count(output, defect), "occurrences of %q in:\n%s", defect, output)
 	}
-	assert.Equal(t, advice, r.advice(), "a progress defect must not change the advice")
+	assert.Equal(t, answer, r.answer(), "a progress defect must not change the answer")
 }
