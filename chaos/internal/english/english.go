@@ -11,3 +11,8 @@ func List(items []string) string {
 	}
 	return strings.Join(items[:last], ", ") + " and " + items[last]
 }
+
+// Sentences joins the non-empty texts, and collapses all white space to single spaces.
+func Sentences(texts ...string) string {
+	return strings.Join(strings.Fields(strings.Join(texts, " ")), " ")
+}

@@ -3,7 +3,6 @@ package odds
 import (
 	"fmt"
 	"math"
-	"strings"
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/internal/english"
@@ -35,7 +34,7 @@ func (t Table) Advice() []Advice {
 	}
 	c := n.choose()
 	lease, aboutLease := n.leaseFor(c)
-	verdict := sentences(n.servers(c), n.protection(), n.otherElections(), n.congestion(), aboutLease)
+	verdict := english.Sentences(n.servers(c), n.protection(), n.otherElections(), n.congestion(), aboutLease)
 	all := []Advice{{Case: verdictCase, Take: verdict}, n.aboutData(), n.aboutAvailability(c, lease)}
 	if n.hasCost {
 		all = append(all, n.aboutCost(c))
@@ -67,7 +66,7 @@ func (n Numbers) adviceForDatabase() []Advice {
 		{Case: verdictCase, Take: verdict},
 		{
 			Case: dataQuestion,
-			Take: sentences("Yes, in one database.", method+".", repeatWarning, "Write on the connection that holds the lock."),
+			Take: english.Sentences("Yes, in one database.", method+".", repeatWarning, "Write on the connection that holds the lock."),
 			Why:  "Side effects outside the database, such as an email, must still be idempotent.",
 		},
 	}
@@ -84,9 +83,9 @@ func (n Numbers) servers(c choice) string {
 	case c.byCost():
 		return c.row.title() + ". The double runs that Redlock avoids cost more than its servers."
 	case c.row.isRedlock() && n.GoOn == WithTwoDown:
-		return sentences(c.row.title()+". Locking must stay available while two servers are down.", n.needsLock())
+		return english.Sentences(c.row.title()+". Locking must stay available while two servers are down.", n.needsLock())
 	case c.row.isRedlock():
-		return sentences(c.row.title()+". Locking must stay available, and cannot wait for a failover.", n.needsLock())
+		return english.Sentences(c.row.title()+". Locking must stay available, and cannot wait for a failover.", n.needsLock())
 	case c.needsSettings:
 		return "Keep your Sentinel or managed Redis if you can apply the settings. With none of them, " +
 			n.redlock().title() + " costs less. " + splitBrain
@@ -97,7 +96,7 @@ func (n Numbers) servers(c choice) string {
 	case n.mayFailOpen():
 		return "One Redis, and keep working without the lock while it is down. Two holders only waste work, so you do not need Redlock."
 	}
-	return sentences("One Redis, or "+n.redlock().title()+" if locking cannot wait for a failover.", splitBrain, n.needsLock())
+	return english.Sentences("One Redis, or "+n.redlock().title()+" if locking cannot wait for a failover.", splitBrain, n.needsLock())
 }
 
 // needsLock explains why work cannot continue without the lock even though a second holder would
@@ -263,9 +262,4 @@ func doubleRunsText(perYear float64) string {
 		return "about one double run every " + Count(math.Round(1/perYear)) + " years"
 	}
 	return "about one double run a year"
-}
-
-// sentences joins the non-empty texts with single spaces.
-func sentences(texts ...string) string {
-	return strings.Join(strings.Fields(strings.Join(texts, " ")), " ")
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorumlock/quorumlock/chaos/internal/english"
 	"github.com/quorumlock/quorumlock/chaos/internal/sim"
 )
 
@@ -36,7 +37,7 @@ func (n Numbers) aboutCommand(r Row) Advice {
 	if r.Sentinel && n.minHold(r) > 0 && n.cronWait(r) < n.failoverWait() {
 		notes = append(notes, "The job runs too often to wait out a failover, so lower Sentinel's down-after.")
 	}
-	return Advice{Case: "Or use the command", Take: sentences(notes...), Command: sentences(line)}
+	return Advice{Case: "Or use the command", Take: english.Sentences(notes...), Command: english.Sentences(line)}
 }
 
 // commandTTL returns the value for --ttl. This is the lease, raised if it is too short for the

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/quorumlock/quorumlock/chaos/internal/english"
 )
 
 // serverSettings describes the settings that make the servers less likely to lose a lock.
@@ -13,7 +15,7 @@ func (n Numbers) serverSettings(r Row) string {
 			"Do not use them as caches."
 		clocks = "Keep the clocks in sync, and let NTP step them only at boot (chrony: makestep 1 3, maxslewrate 1000)."
 	)
-	return sentences(persistence, n.partitionSettings(r), clocks)
+	return english.Sentences(persistence, n.partitionSettings(r), clocks)
 }
 
 // roundUp rounds d up to whole seconds, to whole minutes if d is at least 3 minutes, or to whole
@@ -52,7 +54,7 @@ func (n Numbers) clientSettings(r Row) string {
 		options = append(options, option("WithMaxWait", time.Second))
 	}
 	call, handling := n.call(r)
-	return sentences(fmt.Sprintf("client.%s, %s).", call, strings.Join(options, ", ")), handling, n.repetition())
+	return english.Sentences(fmt.Sprintf("client.%s, %s).", call, strings.Join(options, ", ")), handling, n.repetition())
 }
 
 // oncePerPeriod reports whether one client runs each scheduled job, and the others skip it.
@@ -86,17 +88,17 @@ func (n Numbers) call(r Row) (call, handling string) {
 	)
 	switch {
 	case n.Shape == Leader:
-		return "Lead(ctx, name, work", sentences(stop, rejoin)
+		return "Lead(ctx, name, work", english.Sentences(stop, rejoin)
 	case n.oncePerPeriod():
-		return "Every(ctx, name, period, offset, job", sentences(every, stop)
+		return "Every(ctx, name, period, offset, job", english.Sentences(every, stop)
 	case n.waits() && n.failsOpen(r):
-		return "Acquire(ctx, name", sentences("On redlock.ErrHeld, retry.", failOpen, release)
+		return "Acquire(ctx, name", english.Sentences("On redlock.ErrHeld, retry.", failOpen, release)
 	case n.waits():
 		return "Do(ctx, name, work", stop
 	case n.failsOpen(r):
-		return acquireOrSkip, sentences("On redlock.ErrHeld, skip the job.", failOpen, release)
+		return acquireOrSkip, english.Sentences("On redlock.ErrHeld, skip the job.", failOpen, release)
 	}
-	return acquireOrSkip, sentences("On redlock.ErrHeld, skip the job. Report any other error.", stop, release)
+	return acquireOrSkip, english.Sentences("On redlock.ErrHeld, skip the job. Report any other error.", stop, release)
 }
 
 const checkIfDone = "Once you hold the lock, check if the job is already done."

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
+
+	"github.com/quorumlock/quorumlock/chaos/internal/english"
 )
 
 // A Grid is a human-readable table. The first line holds the column headings, and the first column
@@ -210,7 +212,7 @@ func (t Table) Settings() string {
 	if !n.waits() {
 		losers = "skip the job"
 	}
-	text := sentences(
+	text := english.Sentences(
 		fmt.Sprintf("The lease is %s, and a round trip takes %s.", Duration(n.Lease), Duration(n.RoundTrip)),
 		jobs+".",
 		twice,

@@ -3,7 +3,6 @@ package report
 import (
 	"cmp"
 	"fmt"
-	"strings"
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/odds"
@@ -26,11 +25,6 @@ func (r Results) advice() []odds.Advice {
 		return nil
 	}
 	return r.Table.Advice()
-}
-
-// sentences joins the non-empty texts and collapses all white space to single spaces.
-func sentences(texts ...string) string {
-	return strings.Join(strings.Fields(strings.Join(texts, " ")), " ")
 }
 
 // textIf returns text if shown is true, and "" otherwise. It keeps statements that the run does not

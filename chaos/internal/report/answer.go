@@ -25,7 +25,7 @@ func (r Results) conclusion() string {
 	// The table's own scenario kills only one master, so a larger number needs a later scenario.
 	spareTested := spare == 1 || r.liveCell(minorityDown, r.sizedName(fiveMasters), chaos.NoGuard).held()
 	down := textIf(spareTested, ", so "+numberWord(spare)+" may be down")
-	return sentences(
+	return english.Sentences(
 		textIf(r.fencingHelps(),
 			"A lock alone can lose updates,"+where+" so the database must refuse a stale holder."),
 		textIf(r.onlyRedlockStaysAvailable(),
@@ -43,7 +43,7 @@ type recommendation struct {
 	brief  string // if set, replaces both in a terminal
 }
 
-func (a recommendation) String() string { return sentences(a.Case, a.Advice) }
+func (a recommendation) String() string { return english.Sentences(a.Case, a.Advice) }
 
 // recommendations draws conclusions from the overview table without restating it. A recommendation
 // appears only if the cells it depends on are in the table and no other cell for the same scenarios

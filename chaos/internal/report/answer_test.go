@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/internal/english"
 	"github.com/quorumlock/quorumlock/chaos/internal/overview"
 	"github.com/quorumlock/quorumlock/internal/testing/golden"
 	"github.com/quorumlock/quorumlock/internal/testing/testenv"
@@ -110,7 +111,7 @@ func TestFirstSummaryNeverContradictsTheLast(t *testing.T) {
 			renameRedlock(first, tt.scheme)
 			renameRedlock(last, tt.scheme)
 
-			firstText, lastText := sentences(render(t, first.Terminal)), sentences(render(t, last.Terminal))
+			firstText, lastText := english.Sentences(render(t, first.Terminal)), english.Sentences(render(t, last.Terminal))
 
 			assert.NotContains(t, lastText, "so far")
 			for sentence := range strings.SplitSeq(firstText, ". ") {
@@ -327,7 +328,7 @@ func TestOverviewCreditsTheElapsedTimeCheckOnlyIfTheRunShowsIt(t *testing.T) {
 func TestSummaryWithdrawsALineIfOneOfItsTrialsIsMissing(t *testing.T) {
 	for _, line := range summaryLines {
 		t.Run(line.claims, func(t *testing.T) {
-			assert.Contains(t, sentences(listedRun().dispute().Summary()...), line.text)
+			assert.Contains(t, english.Sentences(listedRun().dispute().Summary()...), line.text)
 
 			eachTrial(func(_ question, c claim, tr trial) {
 				if !slices.Contains(strings.Fields(line.claims), c.ID) {
@@ -355,10 +356,10 @@ func TestReportsDiscloseEmbeddedMastersBeforeTheAnswer(t *testing.T) {
 
 	for name, text := range reports {
 		t.Run(name, func(t *testing.T) {
-			before, _, _ := strings.Cut(sentences(text), r.conclusion())
+			before, _, _ := strings.Cut(english.Sentences(text), r.conclusion())
 			assert.Contains(t, before, "This run used no Redis")
-			assert.NotContains(t, sentences(text), "real Redis servers")
-			assert.NotContains(t, sentences(text), "real servers")
+			assert.NotContains(t, english.Sentences(text), "real Redis servers")
+			assert.NotContains(t, english.Sentences(text), "real servers")
 		})
 	}
 }
@@ -380,7 +381,9 @@ func withFlippedCell(r Results, i int) Results {
 	return r
 }
 
-func answerAndConclusion(r Results) string { return sentences(append(r.answer(), r.conclusion())...) }
+func answerAndConclusion(r Results) string {
+	return english.Sentences(append(r.answer(), r.conclusion())...)
+}
 
 // onlyTableRows returns the lines of Markdown that belong to a table.
 func onlyTableRows(markdown string) (rows string) {

@@ -130,7 +130,7 @@ func (r Results) judgeDisk(c *claim) {
 	if c.Ruling == unsettled {
 		c.Command = runAll + " NODES=process"
 	}
-	c.Method = sentences(`"Far more" is taken to mean at least twice as many.`,
+	c.Method = english.Sentences(`"Far more" is taken to mean at least twice as many.`,
 		"All servers share one machine and its temporary folder, so your CPUs and disk will give different ratios.",
 		textIf(r.Comparison != nil, "The other systems had one caller, and disk use is not the only difference. PostgreSQL had no replica. "+
 			"Its advisory lock does not count, because that lock writes nothing to disk."),

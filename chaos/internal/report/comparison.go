@@ -107,7 +107,7 @@ func (r Results) comparisonConclusion() string {
 		check := chaos.Guard(weakestCheck(g.at(pause, scheme)))
 		return check == chaos.GuardWrites || check == chaos.GuardReadsWrites || check == chaos.GuardCAS
 	})
-	return sentences(text.String()+".", textIf(guardHelped, guardConclusion))
+	return english.Sentences(text.String()+".", textIf(guardHelped, guardConclusion))
 }
 
 const guardConclusion = "In that pause, fencing or optimistic locking kept the data correct with every lock that broke, " +

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/internal/english"
 	"github.com/quorumlock/quorumlock/chaos/internal/scenarios"
 )
 
@@ -74,13 +75,13 @@ func (r Results) addSafety(d *document) {
 	}
 	var names []string
 	for _, column := range safetyColumns {
-		names = append(names, sentences(column.label+":", codeSpan(column.scenario), column.remark))
+		names = append(names, english.Sentences(column.label+":", codeSpan(column.scenario), column.remark))
 	}
 	d.paragraphs("To rerun a column, add its scenario to the run's command, as in `make chaos PEERS=all SCENARIO=gc-pause`:", bullets(names))
 	if missing := g.missing(); len(missing) > 0 {
 		d.paragraphs("These runs have no result:", bullets(missing))
 	}
-	d.paragraphs(textIf(omitted, sentences("The run's report.html shows its other scenarios.",
+	d.paragraphs(textIf(omitted, english.Sentences("The run's report.html shows its other scenarios.",
 		textIf(len(r.systems()) > 1 && !r.partial(), "The locks on Redis ran more scenarios than the others."))))
 }
 

@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"unicode"
+
+	"github.com/quorumlock/quorumlock/chaos/internal/english"
 )
 
 // Any string in the results may come from an untrusted source: a lock program, a server or a file.
@@ -22,7 +24,7 @@ func Printable(text string) string {
 	}, text)
 }
 
-func oneLine(text string) string { return sentences(Printable(text)) }
+func oneLine(text string) string { return english.Sentences(Printable(text)) }
 
 // markup matches inline markup, the start of a link, and the start of a list.
 var markup = regexp.MustCompile("[\\\\`*_~<>&\\[\\]#$]|://|(?i:www)\\.|^[-+=]|^[0-9]+[.)] ")

@@ -1,9 +1,12 @@
 package report
 
-import "github.com/quorumlock/quorumlock/chaos"
+import (
+	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/internal/english"
+)
 
 // evidence describes findings that the overview table does not show.
-func (r Results) evidence() string { return sentences(r.mailedTwice(), r.plainLockFailures()) }
+func (r Results) evidence() string { return english.Sentences(r.mailedTwice(), r.plainLockFailures()) }
 
 // plainLockFailures describes where a plain SET NX lock, the most common choice on a single Redis,
 // did worse than the single-server lock in the overview table. Both use one server, so the number
@@ -12,7 +15,7 @@ func (r Results) plainLockFailures() string {
 	worse := func(scenario string, guard chaos.Guard) bool {
 		return r.liveCell(scenario, plainLock, guard).corrupted() && r.liveCell(scenario, oneMaster, guard).held()
 	}
-	causes := sentences(
+	causes := english.Sentences(
 		textIf(worse(pauseInAcquire, chaos.NoGuard),
 			"It lost an update after a pause while acquiring, because it does not check the elapsed time."),
 		textIf(worse("crash-no-persistence", chaos.GuardReadsWrites),

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/internal/english"
 	"github.com/quorumlock/quorumlock/chaos/internal/scenarios"
 	"github.com/quorumlock/quorumlock/chaos/internal/schemes"
 )
@@ -106,7 +107,7 @@ func (r Results) findings() (f findings) {
 		if err != nil {
 			continue
 		}
-		about := sentences(asSentence(scenario.About), r.designNote(fault))
+		about := english.Sentences(asSentence(scenario.About), r.designNote(fault))
 		buggy, shared, systems, held := r.broken(g, scenario)
 		if len(buggy) > 0 {
 			text := about + " " + buggy.String() + r.fixAdvice(g, fault, buggy)

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/internal/english"
 	"github.com/quorumlock/quorumlock/chaos/internal/scenarios"
 )
 
@@ -40,7 +41,7 @@ func TestFindingsExcuseOnlyTheAdvisoryLockForBreakingInARestart(t *testing.T) {
 		r := comparisonOf(twoHolders(restartWithData, l.Name, chaos.NoGuard))
 		byDesign := l.Name == advisoryLock
 
-		findings := sentences(r.formatFindings()...)
+		findings := english.Sentences(r.formatFindings()...)
 		page := render(t, r.Markdown)
 
 		assertContainsIff(t, !byDesign, findings, "Bugs", l.Name)
@@ -79,7 +80,7 @@ func TestOutputsExplainOnceWhyALockSkippedScenarios(t *testing.T) {
 		name   string
 		output string
 	}{
-		{name: "terminal", output: sentences(render(t, r.Terminal))}, // undoes the line wrapping
+		{name: "terminal", output: english.Sentences(render(t, r.Terminal))}, // undoes the line wrapping
 		{name: "page", output: savedHTML(t, r)},
 		{name: "Markdown", output: render(t, r.Markdown)},
 	}

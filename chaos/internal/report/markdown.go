@@ -6,6 +6,8 @@ import (
 	"io"
 	"strings"
 	"time"
+
+	"github.com/quorumlock/quorumlock/chaos/internal/english"
 )
 
 // Markdown writes the contents of RESULTS.md to w, or those of docs/results/comparison.md if the
@@ -62,12 +64,12 @@ func (r Results) overviewMarkdown() string {
 		d.paragraphs(cmp.Or(note.markdown, asteriskEscaper.Replace(note.Text)))
 	}
 	d.paragraphs(t.Restart.markdown)
-	d.paragraphs(sentences(bold(t.Tokens.Result), cmp.Or(t.Tokens.markdown, t.Tokens.Text)))
+	d.paragraphs(english.Sentences(bold(t.Tokens.Result), cmp.Or(t.Tokens.markdown, t.Tokens.Text)))
 	d.paragraphs(r.aboutOneRedis())
 	d.paragraphs(markdown(t.questionTexts()))
 	var advice []string
 	for _, a := range r.recommendations() {
-		advice = append(advice, sentences(bold(a.Case), a.Advice))
+		advice = append(advice, english.Sentences(bold(a.Case), a.Advice))
 	}
 	d.section(len(advice) > 0, "## "+adviceTitle, numbered(advice))
 	return strings.TrimSuffix(d.String(), "\n")
@@ -77,7 +79,7 @@ func (r Results) overviewMarkdown() string {
 // overviewMarkdown, so that it stays out of the README.
 func (r Results) otherLocksNote() string {
 	const plainCounter = "A token from a plain INCR counter can repeat after data loss alone."
-	return sentences(r.aboutPublished(), textIf(r.tokenNote().Result != "", plainCounter))
+	return english.Sentences(r.aboutPublished(), textIf(r.tokenNote().Result != "", plainCounter))
 }
 
 func bold(text string) string { return textIf(text != "", "**"+text+"**") }

@@ -224,7 +224,7 @@ func (r Results) limits() []string {
 		if r.usedMiniredis() {
 			where = "miniredis, inside the harness. No real redis-server was used."
 		}
-		limits = append(limits, sentences("The harness ran", plural(n, "combination"), "of scenario, lock and guard on", where, r.fallbacks()))
+		limits = append(limits, english.Sentences("The harness ran", plural(n, "combination"), "of scenario, lock and guard on", where, r.fallbacks()))
 	}
 	if n := sim.tested(); n > 0 {
 		schedules := 0

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/internal/english"
 )
 
 func TestCellNamesItsMostSeriousFinding(t *testing.T) {
@@ -99,7 +100,7 @@ func TestReportsSayThatALockHasNoTokenForItsGuard(t *testing.T) {
 	for scheme, want := range map[string]bool{publishedLock: true, "setnx": true, plainLock: false, fiveMasters: false} {
 		r := Results{Cells: []Cell{{World: Sim, Fault: "late-write", Scheme: scheme, Guard: chaos.GuardWrites}}}
 
-		assertContainsIff(t, want, sentences(render(t, r.Terminal)), "has no token")
+		assertContainsIff(t, want, english.Sentences(render(t, r.Terminal)), "has no token")
 		assertContainsIff(t, want, pageBody(t, r, nil), "writes; the lock has no token")
 	}
 }

@@ -51,7 +51,7 @@ const availabilityAbout = "The harness killed servers and counted how many attem
 func (r Results) failoverAbout() string {
 	hasSentinels := func(m figures.Measures) bool { return len(m.Sentinel) > 0 }
 	omitsDetection := func(m figures.Measures) bool { return !hasSentinels(m) && m.OmitsDetection() }
-	return sentences("One Redis grants no lock until a replica replaces it.",
+	return english.Sentences("One Redis grants no lock until a replica replaces it.",
 		textIf(slices.ContainsFunc(r.Measures, hasSentinels),
 			`The times with "Sentinel" come from three real Sentinels, whose default for down-after-milliseconds is 30000.`),
 		textIf(slices.ContainsFunc(r.Measures, omitsDetection),

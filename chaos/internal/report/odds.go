@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorumlock/quorumlock/chaos/internal/english"
 	"github.com/quorumlock/quorumlock/chaos/internal/odds"
 )
 
@@ -33,7 +34,7 @@ func (r Results) TerminalOdds(w io.Writer) (err error) {
 	}
 	for _, a := range advice[1:] {
 		if isQuestion(a) {
-			answer := indented("  ", sentences(a.Take, a.Why), screenWidth)
+			answer := indented("  ", english.Sentences(a.Take, a.Why), screenWidth)
 			above = slices.Concat(above, []string{"", a.Case}, answer)
 			continue
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorumlock/quorumlock/chaos/internal/english"
 	"github.com/quorumlock/quorumlock/chaos/internal/odds"
 )
 
@@ -53,14 +54,14 @@ func lastScreen(text string) string {
 	const height = 24 - 1 // the shell's prompt follows
 	lines := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
 	visible := strings.Join(lines[max(0, len(lines)-height):], "\n")
-	return sentences(strings.ReplaceAll(visible, "\\\n", "")) // rejoins continued commands
+	return english.Sentences(strings.ReplaceAll(visible, "\\\n", "")) // rejoins continued commands
 }
 
 // advisedSettingsText joins the parts of the advice that are neither its verdict nor a question.
 func advisedSettingsText(advice []odds.Advice) (text string) {
 	for _, a := range advice[1:] {
 		if !isQuestion(a) {
-			text = sentences(text, a.Case+":", a.Take, a.Command)
+			text = english.Sentences(text, a.Case+":", a.Take, a.Command)
 		}
 	}
 	return text
@@ -81,7 +82,7 @@ func TestTerminalOddsBeginsWithTheVerdictAndEndsWithItsSettings(t *testing.T) {
 			text := render(t, Results{Table: table}.TerminalOdds)
 
 			assertMaxWidth(t, text, 80)
-			assert.Regexp(t, "^VERDICT: "+regexp.QuoteMeta(verdict), sentences(text))
+			assert.Regexp(t, "^VERDICT: "+regexp.QuoteMeta(verdict), english.Sentences(text))
 			screen := lastScreen(text)
 			assert.Contains(t, screen, verdict, "full output:\n%s", text)
 			assert.Regexp(t, regexp.QuoteMeta(settings)+"$", screen, "full output:\n%s", text)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/internal/english"
 	"github.com/quorumlock/quorumlock/chaos/internal/overview"
 	"github.com/quorumlock/quorumlock/chaos/internal/scenarios"
 	"github.com/quorumlock/quorumlock/chaos/internal/schemes"
@@ -144,7 +145,7 @@ func (r Results) aboutOneRedis() string {
 	plainLockFails := r.liveCell(pauseInAcquire, plainLock, chaos.NoGuard).corrupted()
 	check := "A pause while acquiring is safe because of Redlock's elapsed-time check" +
 		textIf(plainLockFails, ", which a plain SET NX lock lacks") + "."
-	return sentences(`"One Redis" is quorumlock on one server.`,
+	return english.Sentences(`"One Redis" is quorumlock on one server.`,
 		textIf(r.always(Cell.held, chaos.NoGuard, pauseInAcquire), check))
 }
 
@@ -184,10 +185,10 @@ func (r Results) publishedBreaksAtRestart() bool {
 func (r Results) restartNote() footnote {
 	breaks := r.publishedBreaksAtRestart()
 	return footnote{
-		Text: sentences(textIf(breaks, "Redlock as published breaks if a server restarts empty."),
+		Text: english.Sentences(textIf(breaks, "Redlock as published breaks if a server restarts empty."),
 			"quorumlock gives a restarted server no vote for one lease. It still breaks after a failover or FLUSHALL,",
 			"or in a new process after all servers, or its one Redis, have restarted empty."),
-		markdown: sentences(textIf(breaks, "Redlock as published loses an update if a server restarts empty, as Kleppmann says."),
+		markdown: english.Sentences(textIf(breaks, "Redlock as published loses an update if a server restarts empty, as Kleppmann says."),
 			"quorumlock gives a server no vote for one lease after it restarts without an append-only file, or evicts keys.",
 			"It still breaks if it sees no sign of the loss: after a failover, `FLUSHALL` or a restore from a backup, or in a new process",
 			"after all servers have restarted empty. That last case is the LOST for one Redis."),
@@ -233,7 +234,7 @@ func (r Results) newOverview(wide bool) overviewTable {
 		Title:   "Is an update lost?",
 		Masters: redlock.Masters,
 		Columns: overview.Columns(),
-		Remarks: []string{sentences(withoutMarkup(addedToken), r.aboutPublished()), r.aboutOneRedis()},
+		Remarks: []string{english.Sentences(withoutMarkup(addedToken), r.aboutPublished()), r.aboutOneRedis()},
 		Tokens:  r.tokenNote(),
 		wide:    wide,
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/internal/english"
 	"github.com/quorumlock/quorumlock/chaos/internal/odds"
 	"github.com/quorumlock/quorumlock/chaos/internal/play"
 )
@@ -93,8 +94,8 @@ func newPage(r Results, stories []Story) page {
 		Limits:       r.limits(),
 		TermsAbout:   termsAbout,
 		CountsAbout:  countsAbout,
-		CostAbout:    sentences(costAbout, withoutMarkup(r.fsyncNote())),
-		DownAbout:    sentences(availabilityAbout, r.clusterSizeNote(), r.failoverAbout()),
+		CostAbout:    english.Sentences(costAbout, withoutMarkup(r.fsyncNote())),
+		DownAbout:    english.Sentences(availabilityAbout, r.clusterSizeNote(), r.failoverAbout()),
 	}
 	if !r.partial() {
 		p.Answer = r.recommendations()
@@ -131,7 +132,7 @@ func newPage(r Results, stories []Story) page {
 	p.Description = p.Headline
 	if p.Overview != nil {
 		p.Title = "Redlock or one Redis?"
-		p.Description = sentences(overviewAbout, sentences(r.answer()...))
+		p.Description = english.Sentences(overviewAbout, english.Sentences(r.answer()...))
 		p.Conclusion = r.conclusion()
 	}
 	return p
@@ -140,7 +141,7 @@ func newPage(r Results, stories []Story) page {
 const overviewAbout = "Kleppmann's scenarios, run on one Redis and on Redlock, with and without fencing tokens."
 
 // TableAbout returns the definitions that precede the overview table.
-func (page) TableAbout() string { return sentences(fencingNote.Text, tableAbout) }
+func (page) TableAbout() string { return english.Sentences(fencingNote.Text, tableAbout) }
 
 // AdviceTitle returns the heading above the recommendations.
 func (page) AdviceTitle() string { return adviceTitle }

@@ -1,5 +1,7 @@
 package report
 
+import "github.com/quorumlock/quorumlock/chaos/internal/english"
+
 // SaveFirstHTML writes a preliminary report for a run that is still in progress but has completed
 // the cells of the overview table. The page shows that table and its conclusions. It omits the
 // advice and the rulings on claims, which depend on the remaining runs.
@@ -11,7 +13,7 @@ func SaveFirstHTML(path string, r Results, stories []Story) error {
 	partial := r
 	partial.Meta.Partial = inProgress
 	p := newPage(partial, stories)
-	p.GoesOn, p.Busy, p.Scope, p.Dispute = true, sentences(inProgress, p.Busy), nil, dispute{}
+	p.GoesOn, p.Busy, p.Scope, p.Dispute = true, english.Sentences(inProgress, p.Busy), nil, dispute{}
 	p.Title, p.Overview = "Redlock or one Redis?", new(r.overview())
 	p.Conclusion, p.Answer = r.conclusion(), r.recommendations()
 	return p.save(path, "page", nil, nil)

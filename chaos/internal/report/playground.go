@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorumlock/quorumlock/chaos/internal/english"
 	"github.com/quorumlock/quorumlock/chaos/internal/play"
 	"github.com/quorumlock/quorumlock/chaos/internal/schemes"
 )
@@ -17,7 +18,7 @@ func SavePlayground(path string, engine *play.Engine) error {
 	p := page{
 		Title:       "Can you break a distributed lock?",
 		CSS:         template.CSS(pageCSS),
-		Description: sentences(overviewAbout, "Watch them in your browser, or add your own faults."),
+		Description: english.Sentences(overviewAbout, "Watch them in your browser, or add your own faults."),
 	}
 	return p.save(path, "playground", engine, nil)
 }

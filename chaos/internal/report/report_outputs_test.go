@@ -16,6 +16,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/check/figures"
+	"github.com/quorumlock/quorumlock/chaos/internal/english"
 	"github.com/quorumlock/quorumlock/chaos/internal/report/internal/histories"
 	"github.com/quorumlock/quorumlock/chaos/internal/scenarios"
 	"github.com/quorumlock/quorumlock/chaos/internal/schemes"
@@ -44,12 +45,12 @@ func TestTerminalSumsUpACompleteRunOnOneScreen(t *testing.T) {
 
 			assertMaxWidth(t, text, 80)
 			lines := slices.Collect(strings.Lines(text))
-			lastScreen := sentences(lines[max(len(lines)-height, 0):]...)
+			lastScreen := english.Sentences(lines[max(len(lines)-height, 0):]...)
 			assertContainsAll(t, lastScreen, r.overview().Title, adviceTitle)
 			for _, a := range r.recommendations() {
 				assert.Contains(t, lastScreen, cmp.Or(a.brief, a.String()))
 			}
-			assert.Contains(t, sentences(text), "Every run ended as the harness predicted.")
+			assert.Contains(t, english.Sentences(text), "Every run ended as the harness predicted.")
 		})
 	}
 }
@@ -83,7 +84,7 @@ func TestTerminalReportsWhetherAllOutcomesWereExpected(t *testing.T) {
 
 			text := render(t, r.Terminal)
 
-			assert.Contains(t, sentences(text), tt.want)
+			assert.Contains(t, english.Sentences(text), tt.want)
 		})
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/internal/english"
 )
 
 func TestTerminalSummarizesASingleScenarioByGuard(t *testing.T) {
@@ -22,9 +23,9 @@ func TestTerminalSummarizesASingleScenarioByGuard(t *testing.T) {
 		run("file", fiveMasters, chaos.GuardWrites, chaos.Inconclusive),
 	}}
 
-	got := sentences(render(t, r.Terminal))
+	got := english.Sentences(render(t, r.Terminal))
 
-	want := sentences(`In gc-pause:
+	want := english.Sentences(`In gc-pause:
 		- With the lock alone, redlock and redlock-six BROKE.
 		- With fencing of writes only, redlock stayed safe. Not tried with redlock-six.
 		- Not tried: fencing of reads and writes, optimistic locking.
@@ -55,7 +56,7 @@ func TestTerminalReportsWhetherLockingStoppedInAnOutage(t *testing.T) {
 				World: Live, Fault: tt.scenario, Scheme: tt.scheme, Guard: chaos.NoGuard, Verdict: chaos.Holds,
 			}
 
-			got := sentences(render(t, Results{Cells: []Cell{cell}}.Terminal))
+			got := english.Sentences(render(t, Results{Cells: []Cell{cell}}.Terminal))
 
 			assert.Contains(t, got, tt.scheme+" "+tt.want)
 		})

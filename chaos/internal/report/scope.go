@@ -94,7 +94,7 @@ func (r Results) onOtherMasters() (kinds groups) {
 // "" if none did.
 func (r Results) fallbacks() (text string) {
 	for _, kind := range r.onOtherMasters() {
-		text = sentences(text, fmt.Sprintf("The %s masters could not run %s on this machine, so the harness used %s instead.",
+		text = english.Sentences(text, fmt.Sprintf("The %s masters could not run %s on this machine, so the harness used %s instead.",
 			r.Meta.Nodes, english.List(kind.Names), describeNodes(kind.Text)))
 	}
 	return text
@@ -111,7 +111,7 @@ func describeNodes(kind string) string {
 // caveats returns any warnings that the reader should see before the results.
 func (r Results) caveats() string {
 	embedded := r.usedMiniredis() && len(r.In(Live).Cells) > 0
-	return sentences(
+	return english.Sentences(
 		textIf(embedded, "This run used no Redis: its masters were miniredis, a fake Redis inside the harness."),
 		r.fallbacks(),
 		r.busyWarning())

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/internal/english"
 )
 
 func TestReportsNameTheScenariosThatRanOnMiniredis(t *testing.T) {
@@ -19,7 +20,7 @@ func TestReportsNameTheScenariosThatRanOnMiniredis(t *testing.T) {
 	}
 
 	for _, text := range []string{render(t, r.Terminal), render(t, r.Markdown), pageBody(t, r, stories)} {
-		before, _, _ := strings.Cut(sentences(text), r.conclusion())
+		before, _, _ := strings.Cut(english.Sentences(text), r.conclusion())
 		assert.Contains(t, before, "could not run "+scenario+" on this machine, so the harness used miniredis")
 	}
 }
@@ -36,7 +37,7 @@ func TestTerminalNamesEveryScenarioThatDidNotRunOnRedis(t *testing.T) {
 		}
 	}
 
-	text := sentences(render(t, r.Terminal))
+	text := english.Sentences(render(t, r.Terminal))
 
 	aboveTable, _, _ := strings.Cut(text, r.overview().Title)
 	assert.Contains(t, aboveTable, "could not run clock-jump")
@@ -55,6 +56,6 @@ func TestTerminalCallsAnImpossibleScenarioNotPossibleWithEveryGuard(t *testing.T
 
 	text := render(t, r.Terminal)
 
-	assert.Contains(t, sentences(text), "not possible with advisory")
+	assert.Contains(t, english.Sentences(text), "not possible with advisory")
 	assert.Regexp(t, `advisory .* 1 +not possible\n`, text, "the table of locks")
 }

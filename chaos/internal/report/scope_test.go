@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/internal/english"
 )
 
 // A run can be limited or interrupted. These tests generate such runs, and check that the reports
@@ -162,8 +163,8 @@ func TestConclusionsIgnoreInconclusiveRuns(t *testing.T) {
 // textOfEveryOutput joins r's answer, its advice, and its report in each format.
 func textOfEveryOutput(t *testing.T, r Results) string {
 	t.Helper()
-	return sentences(
-		sentences(r.answer()...),
+	return english.Sentences(
+		english.Sentences(r.answer()...),
 		fmt.Sprint(r.advice()),
 		render(t, r.Terminal),
 		render(t, r.Markdown),

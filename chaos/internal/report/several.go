@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/internal/english"
 	"github.com/quorumlock/quorumlock/chaos/internal/schemes"
 )
 
@@ -37,7 +38,7 @@ func (r Results) multiHolderFindings() (items []findingItem) {
 			}
 		}
 		if len(parts) > 0 {
-			items = append(items, findingItem{scenario, intro + " " + sentences(parts...)})
+			items = append(items, findingItem{scenario, intro + " " + english.Sentences(parts...)})
 		}
 	}
 	intro := fmt.Sprintf("With no fault injected, five clients competed for a lock that allows %d holders.", schemes.Limit)

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/internal/english"
 )
 
 func TestOutputsNameOnlyTheSemaphoresThatRan(t *testing.T) {
@@ -26,7 +27,7 @@ func TestOutputsNameOnlyTheSemaphoresThatRan(t *testing.T) {
 
 	const finding = "With majority-semaphore, 4 held it at once."
 	for _, output := range outputs {
-		assert.Equal(t, 1, strings.Count(sentences(output), finding), "occurrences of %q in:\n%s", finding, output)
+		assert.Equal(t, 1, strings.Count(english.Sentences(output), finding), "occurrences of %q in:\n%s", finding, output)
 		assert.NotContains(t, output, "late-writer")
 	}
 	require.Len(t, sections, 2, "the semaphores need a section of their own")

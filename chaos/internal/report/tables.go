@@ -40,7 +40,7 @@ func (r Results) Matrix(w io.Writer) error {
 	}
 	var d document
 	d.section(true, "# Which fault breaks which lock?",
-		sentences(matrixAbout, textIf(slices.Contains(g.schemes, flawedLock), flawedLockAbout)), availabilityOmitted,
+		english.Sentences(matrixAbout, textIf(slices.Contains(g.schemes, flawedLock), flawedLockAbout)), availabilityOmitted,
 		r.markdownWithLegend(table), g.comparePublished(), breakAbout)
 	d.section(true, "## The locks", bullets(locks))
 	d.paragraphs(fmt.Sprintf("`make results` wrote this page from the run of %s (commit %s). After `%s`, "+
@@ -73,7 +73,7 @@ func (g grid) comparePublished() string {
 	if len(differing) > 0 {
 		where = english.List(differing)
 	}
-	return sentences("Without a guard, `redlock-published` differs from `redlock` in "+where+".",
+	return english.Sentences("Without a guard, `redlock-published` differs from `redlock` in "+where+".",
 		textIf(savedByTokens > 0, "The tokens of `redlock` add another way to protect the data: in "+
 			plural(savedByTokens, "row")+" where both locks broke, a token check was enough. "+
 			"The published lock has no token, so it needs a check of the data, such as `cas`."),
@@ -137,7 +137,7 @@ func (r Results) addTables(d *document) {
 		"To search again: `chaos search --scheme … --fault … --guard …`, or in a checkout `make search SCHEME=… FAULT=… GUARD=…`.\n"+
 			"The results file has a command for each break.")
 	d.section(len(r.progressLines()) > 0, "## "+progressTitle, progressAbout,
-		bullets(r.grid(Progress).descriptions()), sentences(r.progressLines()...))
+		bullets(r.grid(Progress).descriptions()), english.Sentences(r.progressLines()...))
 	d.section(len(r.Measures) > 0, "## What a lock costs", r.costs()...)
 	d.section(true, "## This run", markdown(r.machine()), bullets(r.limits()))
 }

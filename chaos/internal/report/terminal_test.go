@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/internal/english"
 	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 )
 
@@ -36,7 +37,7 @@ func TestTerminalExplainsAPauseWhileAcquiringOnlyIfItsRowHeld(t *testing.T) {
 
 			aboveTable, _, _ := strings.Cut(render(t, r.Terminal), r.overview().Title)
 
-			assertContainsIff(t, tt.want, sentences(aboveTable), "Redlock checks the elapsed time")
+			assertContainsIff(t, tt.want, english.Sentences(aboveTable), "Redlock checks the elapsed time")
 		})
 	}
 }

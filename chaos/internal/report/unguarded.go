@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/internal/english"
 )
 
 // mailedTwice describes the duplicate email, a failure that the resource cannot detect. It returns
@@ -21,7 +22,7 @@ func (r Results) mailedTwice() string {
 // noGuardHelps describes the breaks, across all locks, that no check at the resource prevented.
 func (r Results) noGuardHelps() string {
 	live, simulated := r.grid(Live).unguarded(), r.grid(Sim).unguarded()
-	return sentences(
+	return english.Sentences(
 		textIf(live != "", "None of the tested checks helped "+live+"."),
 		textIf(simulated != "", "In the simulation, none of the tested checks helped "+simulated+"."))
 }
