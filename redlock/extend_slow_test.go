@@ -205,6 +205,21 @@ func TestAutoExtendKeepsMoreLocksThanItsThrottleAdmitsIfMastersAreSlow(t *testin
 	})
 }
 
+func TestAutoExtendIsOnTimeAfterManyLocksHaveReachedTheirLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client, _ := clientWithDelay(t, 1)
+		for i := range transport.MaxInFlight { // enough to use up the throttle, if they kept their turns
+			mustAcquire(t, client, fmt.Sprint(i), redlock.WithAutoExtend(redlock.DefaultTTL*3/2))
+		}
+		time.Sleep(3 * redlock.DefaultTTL)
+		l := mustAcquire(t, client, "later", redlock.WithAutoExtend(redlock.NoLimit))
+
+		time.Sleep(redlock.DefaultTTL/3 + redlock.DefaultTTL/20)
+
+		assert.Greater(t, l.Remaining(), redlock.DefaultTTL*9/10, "the lease after its first extension")
+	})
+}
+
 // A slow round needs a new connection, which takes most of the lease's rest at this round trip. So no
 // extension has the time to wait until two waves of others have timed out.
 func TestAutoExtendStartsAllWaitingExtensionsOnceTheFirstHaveTimedOut(t *testing.T) {
