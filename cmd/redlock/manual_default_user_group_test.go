@@ -15,7 +15,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 )
 
-// These tests follow "The default user" in masters.md on a running Sentinel group, whose Sentinels, and
+// These tests follow "The default user" in users.md on a running Sentinel group, whose Sentinels, and
 // usually its replicas too, log in as a default user without a password. A connection outlives a change of password,
 // so a mistake shows only after a link has dropped.
 
@@ -206,9 +206,9 @@ func (g *groupWithUsers) documentedChanges() []groupChange {
 	return g.changesIn(steps)
 }
 
-// stepsOf returns a section of masters.md without its introduction.
+// stepsOf returns a section of users.md without its introduction.
 func (g *groupWithUsers) stepsOf(section string) testenv.Page {
-	steps := readPage(g.t, "docs/operate/masters.md").Section(section)
+	steps := readPage(g.t, "docs/operate/users.md").Section(section)
 	_, steps.Text, _ = strings.Cut(steps.Text, "\n1. ")
 	return steps
 }

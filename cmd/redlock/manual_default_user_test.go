@@ -30,7 +30,7 @@ var replaysAsDefaultUser = map[string]bool{
 
 func TestRestartKeepsALockWithTheDocumentedDefaultUser(t *testing.T) {
 	t.Parallel()
-	section := readPage(t, "docs/operate/masters.md").Section("The default user")
+	section := readPage(t, "docs/operate/users.md").Section("The default user")
 	lines := map[string]string{
 		"on":  readPage(t, "docs/operate/masters.md").Section("Settings").Find(`    (user default .*)`),
 		"off": section.Code("user default off"),
@@ -82,7 +82,7 @@ func TestRestartLosesALockIfTheDefaultUserLacksPermissions(t *testing.T) {
 func TestRestartKeepsALockAfterTheStepsForARunningServer(t *testing.T) {
 	t.Parallel()
 	const disabled = "user default off"
-	steps := readPage(t, "docs/operate/masters.md").Section("The default user")
+	steps := readPage(t, "docs/operate/users.md").Section("The default user")
 
 	inEachUserFile(t, "edit only", func(t *testing.T, m *masterWithUsers) {
 		m.startWith(disabled)
@@ -110,7 +110,7 @@ func TestRestartKeepsALockAfterTheStepsForARunningServer(t *testing.T) {
 func TestStepsForARunningServerKeepAnonymousClientsOut(t *testing.T) {
 	t.Parallel()
 	const withoutPassword = "user default on nopass +ping"
-	steps := readPage(t, "docs/operate/masters.md").Section("The default user")
+	steps := readPage(t, "docs/operate/users.md").Section("The default user")
 
 	inEachUserFile(t, "nopass", func(t *testing.T, m *masterWithUsers) {
 		m.startWith(withoutPassword)
