@@ -1,0 +1,6 @@
+// Package internal has no code. Its folders show what ships:
+//
+//   - servers starts and breaks servers and processes, for the harness and for tests.
+//   - testing is used only by tests and by make. So are suites and scripts.
+//   - Every other folder is linked by the lock, by package redlocktest or by the redlock command.
+package internal
