@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/internal/jobhold"
 	"github.com/quorumlock/quorumlock/internal/keyspace"
+	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -24,6 +25,22 @@ func (r *runner) status(ctx context.Context, locks *redlock.Client) redlock.Stat
 }
 
 func hasFailed(h redlock.Holder) bool { return jobhold.IsMarked(h) }
+
+// failedRefuser returns the owner of the marked hold that has caused an acquisition's error, or "".
+func failedRefuser(err error) string {
+	q, ok := errors.AsType[*redlock.QuorumError](err)
+	if !ok {
+		return ""
+	}
+	// A master outside the holder's quorum may still have an earlier holder's mark.
+	owner := transport.Unsuffixed(q.Owner)
+	for _, m := range q.Masters() {
+		if refusal, ok := errors.AsType[jobhold.Refusal](m); ok && refusal.FailedOwner() == owner {
+			return owner
+		}
+	}
+	return ""
+}
 
 // describeFailures returns a line for each of the holders whose job has failed.
 func describeFailures(key string, holders ...redlock.Holder) (lines []string) {
@@ -40,7 +57,7 @@ func describeFailures(key string, holders ...redlock.Holder) (lines []string) {
 // slots. refusal is the error of acquire.
 func (r *runner) checkFailure(locks *redlock.Client, signals <-chan os.Signal, refusal error) error {
 	// The refusal comes first, because the hold may have expired since.
-	owner := jobhold.Refuser(refusal)
+	owner := failedRefuser(refusal)
 	if done, ok := errors.AsType[doneError](refusal); ok && hasFailed(done.holder) {
 		owner = done.holder.Owner
 	}

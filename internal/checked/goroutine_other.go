@@ -2,16 +2,7 @@
 
 package checked
 
-import (
-	"runtime"
-	"strconv"
-	"strings"
-)
+import "github.com/quorumlock/quorumlock/internal/introspect"
 
-// goroutine returns the current goroutine's ID, parsed from a stack trace header such as "goroutine
-// 7 [running]".
-func goroutine() uintptr {
-	var stack [32]byte
-	n, _ := strconv.ParseUint(strings.Fields(string(stack[:runtime.Stack(stack[:], false)]))[1], 10, 64)
-	return uintptr(n)
-}
+// goroutine returns the current goroutine's ID.
+func goroutine() uintptr { return uintptr(introspect.GoroutineID()) }

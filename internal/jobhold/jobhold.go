@@ -1,10 +1,11 @@
 // Package jobhold lets the redlock command adjust a minimum hold when its job ends, record there that
-// the job has failed, and find that mark in another run's hold. Package redlock sets these functions
-// during initialization, because they are not part of its API.
+// the job has failed, and find that mark in another run's hold.
 package jobhold
 
 import "time"
 
+// The init function in redlock/jobhold.go sets these variables. A plain call would need a public name in
+// package redlock, and this package cannot import that one's types.
 var (
 	// Settle changes the length of the minimum hold that the release of a *redlock.Lock leaves, though
 	// never beyond the lease. If failed is true, the release marks that hold.
@@ -12,7 +13,12 @@ var (
 
 	// IsMarked reports whether any master has the mark in the key of a redlock.Holder.
 	IsMarked func(holder any) bool
-
-	// Refuser returns the owner of the marked hold that has caused an acquisition's error, or "".
-	Refuser func(err error) (owner string)
 )
+
+// A Refusal is the error of a master on which another client holds the lock.
+type Refusal interface {
+	error
+
+	// FailedOwner returns that client's owner if its hold has the mark, and otherwise "".
+	FailedOwner() string
+}

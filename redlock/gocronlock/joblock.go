@@ -3,13 +3,12 @@ package gocronlock
 import (
 	"context"
 	"fmt"
-	"runtime"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/go-co-op/gocron/v2"
 
+	"github.com/quorumlock/quorumlock/internal/introspect"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -27,7 +26,7 @@ import (
 // from [NewLocker]. A job under an [Elector] has no lock of its own, but can acquire one with
 // [redlock.Client.Do].
 func JobLock(ctx context.Context) (*redlock.Lock, error) {
-	caller := goroutineID()
+	caller := introspect.GoroutineID()
 	running.Lock()
 	defer running.Unlock()
 	runs := running.runs[ctx.Done()]
@@ -45,15 +44,6 @@ func JobLock(ctx context.Context) (*redlock.Lock, error) {
 		redlock.ErrInvalid, len(runs), runs[0].held.Name())
 }
 
-// goroutineID returns the calling goroutine's ID, parsed from the first line of its stack trace.
-// gocron calls Lock and the task on the same goroutine, and there is no other way to tell a job's
-// runs apart.
-func goroutineID() string {
-	trace := make([]byte, 64)
-	// The trace starts with a line like "goroutine 18 [running]:".
-	return strings.Fields(string(trace[:runtime.Stack(trace, false)]))[1]
-}
-
 // running tracks the active runs of each job. A locker cannot add values to a job's context, but it
 // receives the same context as the task, so jobs are keyed by their context's Done channel.
 var running = struct {
@@ -65,13 +55,13 @@ var running = struct {
 type run struct {
 	gocron.Lock
 	job       <-chan struct{}
-	goroutine string
+	goroutine int // gocron calls Lock and the task on one goroutine, and nothing else tells runs apart
 	held      *redlock.Lock
 }
 
 // startRun registers a run on the calling goroutine.
 func startRun(ctx context.Context, l gocron.Lock, held *redlock.Lock) *run {
-	r := &run{l, ctx.Done(), goroutineID(), held}
+	r := &run{l, ctx.Done(), introspect.GoroutineID(), held}
 	running.Lock()
 	defer running.Unlock()
 	running.runs[r.job] = append(running.runs[r.job], r)

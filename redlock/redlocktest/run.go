@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/quorumlock/quorumlock/internal/fake"
+	"github.com/quorumlock/quorumlock/internal/introspect"
 	"github.com/quorumlock/quorumlock/internal/testhook"
 	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -164,8 +165,8 @@ func (r *run) start(role int) *Process {
 	p.Client = r.locks.connect(func(m *fake.Master) transport.Master {
 		return steeredMaster{m, &r.locks.mu, r.token, r.firstSlots[role]}
 	})
-	p.leases = testhook.Watch(p.Client)
-	testhook.Control(p.Client, controller{p})
+	p.leases = testhook.Of(p.Client).Watch()
+	testhook.Of(p.Client).Control(controller{p})
 	r.spawn(p, func() error { return call(r.ctx, p) })
 	return p
 }
@@ -189,7 +190,7 @@ func (r *run) spawn(p *Process, call func() error) {
 	p.goroutines = map[int]bool{}
 	r.processes = append(r.processes, p)
 	go func() {
-		id := goroutineID()
+		id := introspect.GoroutineID()
 		p.update(func() { p.main, p.goroutines[id] = id, true })
 		var err error
 		// This error remains only if call neither returns nor panics.
