@@ -1,5 +1,5 @@
-// Package diagnosis detects problems with Redis masters. It is an implementation detail of package
-// redlock; programs use it through the Check and Start methods of redlock.Client.
+// Package diagnosis detects problems with Redis masters, for redlock.Client's Check and Start methods and for
+// the redlock command.
 package diagnosis
 
 import (
