@@ -38,7 +38,7 @@ type masterReport struct {
 	UptimeS         float64   `json:"uptime_s"`
 	Findings        []finding `json:"findings"`
 
-	// The following two fields are set only for a Sentinel group.
+	// For a Sentinel group, these are its current master, and what each Sentinel reports.
 	Address   string            `json:"address,omitempty"`
 	Sentinels map[string]string `json:"sentinels,omitempty"`
 
