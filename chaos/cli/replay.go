@@ -13,7 +13,6 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/report"
 	"github.com/quorumlock/quorumlock/chaos/internal/schemes"
 	"github.com/quorumlock/quorumlock/chaos/internal/sim"
-	"github.com/quorumlock/quorumlock/chaos/internal/tokenless"
 	"github.com/quorumlock/quorumlock/internal/manual"
 	"github.com/quorumlock/quorumlock/internal/servers/cmdline"
 )
@@ -61,7 +60,7 @@ a failover starts; 30s by default), lag= (of replication), wait= (WAIT's timeout
 			if err := sim.WriteStory(cmd.OutOrStdout(), scheme, plan); err != nil {
 				return err
 			}
-			if note := tokenless.Note(scheme.Name, plan.Guard); note != "" {
+			if note := sim.TokenlessNote(scheme.Name, plan.Guard); note != "" {
 				fmt.Fprintln(cmd.OutOrStdout(), note)
 			}
 			if len(args) == 0 && r.from == "" {

@@ -22,10 +22,10 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/kinds"
 	"github.com/quorumlock/quorumlock/chaos/internal/nodes"
 	"github.com/quorumlock/quorumlock/chaos/internal/schemes"
+	"github.com/quorumlock/quorumlock/chaos/internal/sim"
 	"github.com/quorumlock/quorumlock/chaos/internal/soak"
 	"github.com/quorumlock/quorumlock/chaos/internal/suite"
 	"github.com/quorumlock/quorumlock/chaos/internal/suite/progress"
-	"github.com/quorumlock/quorumlock/chaos/internal/tokenless"
 	"github.com/quorumlock/quorumlock/internal/servers/masters/probe"
 )
 
@@ -240,7 +240,7 @@ func concludeSoak(w io.Writer, config soak.Config, r soak.Result) error {
 	expected := suite.ExpectedOfSoak(config.Scheme.Base(), config.Guard)
 	verdict := "as expected"
 	// To pass this guard, a stale write must arrive just before the next holder's first write.
-	onlyGapBreaks := config.Guard == chaos.GuardWrites && !tokenless.Defeats(config.Scheme.Name, config.Guard)
+	onlyGapBreaks := config.Guard == chaos.GuardWrites && !sim.LacksTokenFor(config.Scheme.Name, config.Guard)
 	if onlyGapBreaks && r.Outcome == chaos.Holds {
 		expected, verdict = chaos.Holds, "but this guard has a gap that a soak rarely hits (see chaos search)"
 	}

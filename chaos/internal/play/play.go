@@ -26,7 +26,6 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/scenarios"
 	"github.com/quorumlock/quorumlock/chaos/internal/schemes"
 	"github.com/quorumlock/quorumlock/chaos/internal/sim"
-	"github.com/quorumlock/quorumlock/chaos/internal/stored"
 )
 
 // Limits on an address, which is untrusted input.
@@ -52,7 +51,7 @@ func Open(address string) (*Run, error) {
 	case kind == "#plan":
 		return openPlan(text)
 	case kind == "#play" && len(names) == 3:
-		return openScenario(names[0], stored.Scheme(names[1]), stored.Guard(names[2]))
+		return openScenario(names[0], sim.StoredScheme(names[1]), sim.StoredGuard(names[2]))
 	}
 	return nil, errors.New("expected #plan=PLAN or #play=SCENARIO,SCHEME,GUARD")
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/check"
 	"github.com/quorumlock/quorumlock/chaos/internal/infer"
 	"github.com/quorumlock/quorumlock/chaos/internal/sim"
-	"github.com/quorumlock/quorumlock/chaos/internal/tokenless"
 )
 
 // A Run holds everything that the page displays about one simulated run.
@@ -69,7 +68,7 @@ func (r *Run) describe(scheme chaos.Scheme, h chaos.History, v check.Verdict, re
 	}
 	r.Plan.Masters = scheme.Masters
 	r.Outcome = v.Outcome
-	r.Verdict = strings.TrimSpace(r.explainVerdict(scheme, v) + " " + tokenless.Note(scheme.Name, r.Plan.Guard))
+	r.Verdict = strings.TrimSpace(r.explainVerdict(scheme, v) + " " + sim.TokenlessNote(scheme.Name, r.Plan.Guard))
 	for _, g := range []chaos.Guard{chaos.GuardReadsWrites, chaos.GuardCAS} {
 		if v.Corruptions > 0 && r.Mend == "" && g != r.Plan.Guard && rerunWith(g) == chaos.Holds {
 			r.Mend = g

@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/check"
 	"github.com/quorumlock/quorumlock/chaos/internal/english"
-	"github.com/quorumlock/quorumlock/chaos/internal/tokenless"
+	"github.com/quorumlock/quorumlock/chaos/internal/sim"
 )
 
 // A grid arranges the cells of one world in a matrix, with a row for each fault or scenario and a
@@ -101,7 +101,7 @@ func (c Cell) summary() string {
 
 // tokenRemark keeps a reader from blaming fencing for the break of a lock without tokens.
 func (c Cell) tokenRemark() string {
-	return textIf(tokenless.Defeats(c.Scheme, c.Guard), "; the lock has no token")
+	return textIf(sim.LacksTokenFor(c.Scheme, c.Guard), "; the lock has no token")
 }
 
 // Symptom returns a short phrase describing the cell's most serious finding.

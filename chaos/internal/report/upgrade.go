@@ -9,7 +9,6 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/overview"
 	"github.com/quorumlock/quorumlock/chaos/internal/schemes"
 	"github.com/quorumlock/quorumlock/chaos/internal/sim"
-	"github.com/quorumlock/quorumlock/chaos/internal/stored"
 )
 
 // This file converts stored results that have the names of package stored or the verdict
@@ -17,9 +16,9 @@ import (
 // recognizes results whose clients sent no holders, or counted the vote of a restarted master.
 
 func (k *Key) upgrade() {
-	k.Scheme = stored.Scheme(k.Scheme)
-	k.Fault = stored.Fault(k.Fault)
-	k.Guard = chaos.Guard(stored.Guard(string(k.Guard)))
+	k.Scheme = sim.StoredScheme(k.Scheme)
+	k.Fault = sim.StoredFault(k.Fault)
+	k.Guard = chaos.Guard(sim.StoredGuard(string(k.Guard)))
 }
 
 func (r *Results) upgrade() {
@@ -30,7 +29,7 @@ func (r *Results) upgrade() {
 		r.Cells[i].upgrade()
 	}
 	for i, m := range r.Measures {
-		r.Measures[i].Scheme = stored.Scheme(m.Scheme)
+		r.Measures[i].Scheme = sim.StoredScheme(m.Scheme)
 	}
 }
 
@@ -130,7 +129,7 @@ func (s *Story) upgrade() {
 
 // upgradeCommand updates the names in a make command, so that the command still runs.
 func upgradeCommand(command string) string {
-	translate := map[string]func(string) string{"SCHEME": stored.Scheme, "FAULT": stored.Fault, "GUARD": stored.Guard}
+	translate := map[string]func(string) string{"SCHEME": sim.StoredScheme, "FAULT": sim.StoredFault, "GUARD": sim.StoredGuard}
 	words := strings.Split(command, " ")
 	for i, word := range words {
 		variable, name, ok := strings.Cut(word, "=")

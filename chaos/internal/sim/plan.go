@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
-	"github.com/quorumlock/quorumlock/chaos/internal/stored"
 )
 
 // A Plan fully determines a run. [Plan.String] formats it as a single line, which [ParsePlan]
@@ -133,7 +132,7 @@ func ParsePlan(text string) (Plan, error) {
 		return Plan{}, fmt.Errorf("plan %q is incomplete: %s", text, form)
 	}
 	scheme, masters, counted := strings.Cut(words[0], "/")
-	p := Plan{Scheme: stored.Scheme(scheme), Fault: stored.Fault(words[1])}
+	p := Plan{Scheme: StoredScheme(scheme), Fault: StoredFault(words[1])}
 	if p.Masters, _ = strconv.Atoi(masters); counted && (p.Masters < 1 || p.Masters > chaos.MaxMasters) {
 		return Plan{}, fmt.Errorf("plan %q: the number of masters is %q, but must be from 1 to %d", text, masters, chaos.MaxMasters)
 	}
@@ -159,7 +158,7 @@ func ParsePlan(text string) (Plan, error) {
 			text, words[4], words[5], maxServiceClients, maxRounds)
 	}
 	var err error
-	if p.Guard, err = chaos.GuardByName(stored.Guard(words[2])); err != nil {
+	if p.Guard, err = chaos.GuardByName(StoredGuard(words[2])); err != nil {
 		return Plan{}, fmt.Errorf("plan %q: %w", text, err)
 	}
 	if p.Workload, err = chaos.WorkloadByName(words[3]); err != nil {

@@ -24,8 +24,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/live/resource"
 	playground "github.com/quorumlock/quorumlock/chaos/internal/play"
 	"github.com/quorumlock/quorumlock/chaos/internal/report"
+	"github.com/quorumlock/quorumlock/chaos/internal/sim"
 	"github.com/quorumlock/quorumlock/chaos/internal/suite/progress"
-	"github.com/quorumlock/quorumlock/chaos/internal/tokenless"
 	"github.com/quorumlock/quorumlock/internal/servers/cmdline"
 	"github.com/quorumlock/quorumlock/internal/servers/masters"
 )
@@ -181,7 +181,7 @@ func (sel selection) runGuardsWhereNeeded(ctx context.Context, w io.Writer, pool
 func (sel selection) runUntilConclusive(ctx context.Context, w io.Writer, r live.Run, position string, makeRoom func()) (runResult, error) {
 	fmt.Fprintf(w, "\n[%s] scenario %s, lock %s, %s\n", position, nameOf(r), r.Scheme.Name, r.Guard.Label())
 	fmt.Fprintf(w, "  %s\n  source: %s\n", r.Scenario.About, r.Scenario.Source)
-	if note := tokenless.Note(r.Scheme.Name, r.Guard); note != "" {
+	if note := sim.TokenlessNote(r.Scheme.Name, r.Guard); note != "" {
 		fmt.Fprintf(w, "  %s\n", note)
 	}
 	tokens := playground.ShortTokens{}

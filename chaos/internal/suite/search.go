@@ -17,7 +17,6 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/schemes"
 	"github.com/quorumlock/quorumlock/chaos/internal/sim"
 	"github.com/quorumlock/quorumlock/chaos/internal/suite/progress"
-	"github.com/quorumlock/quorumlock/chaos/internal/tokenless"
 	"github.com/quorumlock/quorumlock/internal/servers/cmdline"
 )
 
@@ -48,7 +47,7 @@ func (s Search) Cells() ([]sim.Cell, error) {
 			return !report.Cites(worldOf(c), c.Fault.Name, c.Scheme.Name, c.Guard)
 		}
 		testsClaimK6 := c.Scheme.Name == "redlock-published" && c.Fault.Name == "client-pause" && c.Guard == chaos.GuardReadsWrites
-		return s.Guard == "" && tokenless.Defeats(c.Scheme.Name, c.Guard) && !testsClaimK6
+		return s.Guard == "" && sim.LacksTokenFor(c.Scheme.Name, c.Guard) && !testsClaimK6
 	})
 	return cells, errors.Join(err1, err2, err3, err4)
 }
