@@ -39,6 +39,8 @@ func TestCronIsDueAsACrontabLineWouldBe(t *testing.T) {
 	tests := []struct{ spec, from, want string }{
 		{"*/20 9-10 * * *", friday, "Jan 8 09:00, Jan 8 09:20, Jan 8 09:40, Jan 8 10:00"},
 		{"5,10-40/15 00 * * *", friday, "Jan 8 00:05, Jan 8 00:10, Jan 8 00:25, Jan 8 00:40, Jan 9 00:05"},
+		{"*/1 9-9 * * *", friday, "Jan 8 09:00, Jan 8 09:01"},
+		{"0 9 * * sun-sun", friday, "Jan 10 09:00, Jan 17 09:00"},
 		{"*/60 */24 * * *", friday, "Jan 9 00:00, Jan 10 00:00"},
 		{"  0\t9  * *   MON-Fri\r\n", friday, "Jan 8 09:00, Jan 11 09:00"},
 		{"0 9 * * 7", friday, "Jan 10 09:00, Jan 17 09:00"},
@@ -118,6 +120,8 @@ func TestCronRefusesOtherExpressionsWithTheirCause(t *testing.T) {
 		"0 0 3 * * *":           "6 fields, but needs five",
 		"0 3 * * * /bin/report": "a command",
 		"CRON_TZ=UTC 0 3 * * *": "its own argument",
+		"TZ=UTC 0 3 * * *":      "its own argument",
+		"0 0-24 * * *":          `hour "0-24": expected`,
 		"@every 1h":             "use Every",
 		"@reboot":               "the shorthands are",
 		"@daily 3":              "stand alone",

@@ -100,3 +100,55 @@ func TestFailureStartsTheTasksThatHaveSeenNoSuccessForTheirStall(t *testing.T) {
 		})
 	}
 }
+
+func TestStalledThrottleStartsEachTaskAtItsOwnDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := clock.Runtime()
+		th := throttle.New(c, 1)
+		th.Start(throttle.Task{Run: func() {}}) // never ends
+		started := make(chan time.Duration, 3)
+
+		for _, deadline := range []time.Duration{time.Hour, time.Minute, 2 * time.Hour} {
+			th.Start(throttle.Task{Run: func() { started <- c.Now().Boot }, Deadline: deadline})
+		}
+
+		assert.Equal(t, []time.Duration{time.Minute, time.Hour, 2 * time.Hour}, []time.Duration{<-started, <-started, <-started})
+	})
+}
+
+func TestLimitHoldsAgainOnceItHasGivenWay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		th := throttle.New(clock.Runtime(), 1)
+		th.Start(throttle.Task{Run: func() {}})
+		th.Start(throttle.Task{Run: func() {}, Deadline: time.Second})
+		var started atomic.Bool
+		th.Start(throttle.Task{Run: func() { started.Store(true) }, Deadline: time.Hour})
+		time.Sleep(time.Minute) // two tasks run now
+
+		th.Done(true)
+		synctest.Wait()
+		assert.False(t, started.Load(), "while one task still runs")
+
+		th.Done(true)
+		synctest.Wait()
+		assert.True(t, started.Load(), "after both")
+	})
+}
+
+// Further tasks keep arriving, as they do in a client with many locks.
+func TestNewTasksDoNotHideAStall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := clock.Runtime()
+		th := throttle.New(c, 1)
+		th.Start(throttle.Task{Run: func() {}}) // never ends
+		started := make(chan time.Duration, 1)
+		th.Start(throttle.Task{Run: func() { started <- c.Now().Boot }, Stall: time.Minute})
+
+		for range 10 {
+			time.Sleep(10 * time.Second)
+			th.Start(throttle.Task{Run: func() {}, Deadline: time.Hour})
+		}
+
+		assert.Equal(t, time.Minute, <-started)
+	})
+}
