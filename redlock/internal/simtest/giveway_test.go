@@ -180,6 +180,46 @@ func TestWriterWaitsForTheReadersOfAnotherList(t *testing.T) {
 	})
 }
 
+// Master A has recently shown another list, and now has readers whose list fits.
+func TestWriterWinsBesideTheLeftoverReadersOfItsOwnList(t *testing.T) {
+	onThreeMasters(t, seeds(1), func(s *situation) {
+		old, reader, c := s.listClient("A", ms), s.listClient("ABC", ms), s.listClient("ABC", early)
+		s.hold(old, "other")
+		_, err := c.TryAcquire(s.ctx, "other")
+		s.requireGaveWay(err, redlock.ErrHeld)
+		l := s.hold(reader, "lock", redlock.WithShared())
+		time.Sleep(late)
+		reader.Links[0].Break(world.Partition)
+		require.NoError(s, l.Release(s.ctx))
+
+		_, err = c.TryAcquire(s.ctx, "lock")
+
+		assert.NoError(s, err)
+	})
+}
+
+// Master A refuses each extension because of a leftover reader, which might be of another list.
+func TestHolderLooksForASecondHolderOnlyOnceInAWhile(t *testing.T) {
+	onThreeMasters(t, seeds(1), func(s *situation) {
+		reader, c := s.listClient("ABC", ms), s.listClient("ABC", early)
+		leftover := s.hold(reader, "lock", redlock.WithShared())
+		time.Sleep(late)
+		reader.Links[0].Break(world.Partition)
+		require.NoError(s, leftover.Release(s.ctx))
+		l := s.hold(c, "lock")
+		time.Sleep(second)
+		before := c.Links[1].Requests("lock")
+
+		const extensions = 20
+		for range extensions {
+			require.NoError(s, l.Extend(s.ctx))
+		}
+		time.Sleep(late)
+
+		assert.LessOrEqual(s, c.Links[1].Requests("lock")-before, extensions+2)
+	})
+}
+
 func TestLeaderStandsByAfterGivingWay(t *testing.T) {
 	onThreeMasters(t, seeds(2), func(s *situation) {
 		old, c := s.listClient("A", ms), s.listClient("ABC", late)
@@ -243,6 +283,27 @@ func TestHolderOutlastsOtherKeysOfAnotherList(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The revoked reader's entry stays on master A until its lease expires.
+func TestHolderOutlastsARevokedReaderOfAnotherList(t *testing.T) {
+	onThreeMasters(t, seeds(1), func(s *situation) {
+		old, c := s.listClient("A", ms), s.listClient("ABC", ms)
+		s.mustAcquire(old, plan.Reader, redlock.WithTTL(time.Minute))
+		status, err := old.Status(s.ctx, "lock")
+		require.NoError(s, err)
+		var operator sync.WaitGroup
+		defer operator.Wait()
+		operator.Go(func() { assert.NoError(s, old.Revoke(s.ctx, status.Holders)) })
+		heal := c.Links[0].Break(world.Refusal)
+		l := s.hold(c, "lock")
+		time.Sleep(second)
+
+		heal()
+		time.Sleep(usualTTL)
+
+		assert.NoError(s, l.Err())
+	})
 }
 
 // Each client is first on a quorum of its own, and so vetoes the other.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -73,6 +74,49 @@ func TestRelayEndsOnceACheckHasFoundALoss(t *testing.T) {
 	}
 }
 
+// A pausingContext pauses the next goroutine that asks whether it is done, once a pause is set.
+type pausingContext struct {
+	context.Context
+	pause atomic.Int64
+}
+
+func (c *pausingContext) Err() error {
+	time.Sleep(time.Duration(c.pause.Swap(0)))
+	return c.Context.Err()
+}
+
+// The next caller is paused after the release has passed the keys to it, and before it has a lease.
+func TestRelayGivesAPausedCallerNoKeysThatAreGone(t *testing.T) {
+	tests := map[string]struct {
+		pause time.Duration
+		flush bool
+	}{
+		"the lease has expired":      {pause: 2 * usualTTL},
+		"the check has found a loss": {pause: 2 * nearTrip, flush: true},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			onOneMaster(t, seeds(1), func(s *situation) {
+				c := s.clientAt(nearTrip)
+				pausing := &pausingContext{Context: s.ctx}
+				var firstCall, nextCall *queuedCall
+				s.behindHolder(c, func() { firstCall, nextCall = s.queueCall(s.ctx, c), s.queueCall(pausing, c) })
+				first := s.granted(firstCall)
+				if tt.flush {
+					s.eachMaster(nil, (*simredis.Server).Flush)
+				}
+
+				pausing.pause.Store(int64(tt.pause))
+				first.Release(s.ctx)
+
+				next := s.granted(nextCall)
+				assert.NoError(s, next.Err())
+				assert.Greater(s, next.Token(), first.Token()+1, "the token of a new attempt")
+			})
+		})
+	}
+}
+
 func TestRevokeEndsARelay(t *testing.T) {
 	onFiveMasters(t, seeds(1), func(s *situation) {
 		clients := s.addClients(2, func() time.Duration { return nearTrip })
@@ -90,6 +134,22 @@ func TestRevokeEndsARelay(t *testing.T) {
 		next := s.granted(calls[1])
 		assert.ErrorIs(s, next.Err(), redlock.ErrRevoked)
 		next.Release(s.ctx)
+	})
+}
+
+// No release shows the loss, because the first caller keeps the lock until the relay's time is up.
+func TestRelayEndsALongRunningCallerWhoseKeysAreGone(t *testing.T) {
+	onFiveMasters(t, seeds(1), func(s *situation) {
+		calls := s.startRelay(s.clientAt(nearTrip), 2)
+		first := s.granted(calls[0])
+		time.Sleep(nearTrip)
+		s.eachMaster(nil, (*simredis.Server).Flush)
+
+		time.Sleep(relayTime + nearTrip)
+
+		assert.ErrorIs(s, first.Err(), redlock.ErrLost)
+		first.Release(s.ctx)
+		s.granted(calls[1])
 	})
 }
 

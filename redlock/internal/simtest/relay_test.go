@@ -455,6 +455,47 @@ func TestRelayChecksItsKeysBeforeTheNextCallerCanReleaseThem(t *testing.T) {
 	})
 }
 
+// An interruptingClock calls interrupt at one of its readings, and lets the other goroutines run.
+type interruptingClock struct {
+	clock.Clock
+	readingsLeft atomic.Int64
+	interrupt    func()
+}
+
+func (c *interruptingClock) Now() clock.Reading {
+	if c.readingsLeft.Add(-1) == 0 {
+		c.interrupt()
+		for range 10 {
+			runtime.Gosched()
+		}
+	}
+	return c.Clock.Now()
+}
+
+func TestRelayFreesTheLockWheneverTheNextCallerGivesUpDuringARelease(t *testing.T) {
+	for reading := range int64(8) {
+		onOneMaster(t, seeds(1), func(s *situation) {
+			impatient, giveUp := context.WithCancel(s.ctx)
+			defer giveUp()
+			local := &interruptingClock{Clock: clock.Runtime(), interrupt: giveUp}
+			c := s.clientAt(nearTrip, redlock.WithClock(local))
+			var first *queuedCall
+			s.behindHolder(c, func() {
+				first = s.queueCall(s.ctx, c)
+				go c.Do(impatient, "lock", world.NoWork)
+				synctest.Wait()
+			})
+			l := s.granted(first)
+
+			local.readingsLeft.Store(1 + reading)
+			assert.NoError(s, l.Release(s.ctx))
+
+			time.Sleep(3 * nearTrip)
+			assert.Zero(s, s.keysOfLock(0), "after an interruption at reading %d", reading)
+		})
+	}
+}
+
 // The counter on the masters is the token of the relay's last caller.
 func TestStatusShowsTheTokenOfARelaysLongRunningCaller(t *testing.T) {
 	for longRunning := range 3 {
