@@ -2,6 +2,7 @@ package redlock_test
 
 import (
 	"context"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -71,7 +72,26 @@ func TestShutdownLetsARunFinishWithinItsDrain(t *testing.T) {
 			tt.finish()
 			assert.Equal(t, test.want, reports.String())
 			assert.False(t, tt.Held("job"))
+			assert.Equal(t, test.losesLockAt > 0, tt.logged("has lost its lock") > 0, "whether a loss is logged")
 		}))
+	}
+}
+
+func TestJobSeesItsCallersDeadlineOnlyWithoutADrain(t *testing.T) {
+	for drain, want := range map[time.Duration]bool{0: true, time.Second: false} {
+		synctest.Test(t, func(t *testing.T) {
+			tt := hourlyTimetable(t)
+			tt.opts = []redlock.Option{redlock.WithDrain(drain)}
+			tt.job = func(ctx context.Context, _ time.Time) error {
+				_, hasDeadline := ctx.Deadline()
+				assert.Equal(t, want, hasDeadline, "with a drain of %v", drain)
+				return nil
+			}
+
+			tt.call(0, 90*time.Minute)
+
+			assert.Equal(t, "1h", tt.finish())
+		})
 	}
 }
 
@@ -85,13 +105,32 @@ func TestCloseStartsNoFurtherRunButLetsTheJobUseTheClient(t *testing.T) {
 			runs++
 			time.Sleep(5 * time.Second)
 			assert.NoError(t, client.Do(ctx, "other", doNothing))
-			assert.ErrorIs(t, client.Every(t.Context(), "late", time.Second, 0, idleJob), redlock.ErrClosed)
+			assert.ErrorIs(t, client.Every(t.Context(), "late", time.Second, 0, tt.record), redlock.ErrClosed)
 			return nil
 		})
 
 		require.ErrorIs(t, err, redlock.ErrClosed)
 		assert.Equal(t, 1, runs)
+		assert.Empty(t, tt.finish(), "runs of a job that was called during the drain")
+	})
+}
+
+func TestCloseDrainsEveryJobOfTheClient(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		reports, trace := traceJobs()
+		tt := hourlyTimetable(t, trace)
+		client := tt.NewClient()
+		for i, length := range []time.Duration{15 * time.Second, 10 * time.Second, 5 * time.Second} {
+			tt.at(time.Duration(i)*time.Minute, func() {
+				err := client.Every(t.Context(), fmt.Sprint("job", i), time.Hour, 0, sleepingJob(length))
+				assert.ErrorIs(t, err, redlock.ErrClosed)
+			})
+		}
+
+		tt.at(time.Hour+time.Second, func() { assert.NoError(t, client.Close()) })
+
 		tt.finish()
+		assert.Equal(t, "1h ok after 5s, 1h ok after 10s, 1h ok after 15s", reports.String())
 	})
 }
 

@@ -10,7 +10,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/fake"
+	"github.com/quorumlock/quorumlock/internal/inject"
 	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -24,6 +26,20 @@ func (d *distantMasters) restartEmpty(masters ...int) {
 		d.masters[i].RestartEmpty()
 		d.mu.Unlock()
 		time.Sleep(redlock.DefaultTTL + 3*time.Second)
+	}
+}
+
+// fail makes all masters lose the requests that match. It must be called before the first client is created.
+func (d *distantMasters) fail(matches func(*transport.Request) bool) {
+	for _, master := range d.links {
+		link := master.(*fake.Link)
+		run := link.Run
+		link.Run = func(r *transport.Request) transport.Reply {
+			if matches(r) {
+				return transport.Reply{Err: errRequestLost}
+			}
+			return run(r)
+		}
 	}
 }
 
@@ -81,6 +97,25 @@ func TestEveryRepeatsNoRunDuringWhichAllMastersLoseTheirData(t *testing.T) {
 	}
 }
 
+// The instance's clock is fast, so it wakes up while the period that it has run is still current.
+func TestEveryRepeatsNoPeriodOfItsOwnAfterAllMastersLoseTheirData(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tt, d := hourlyTimetable(t), newDistantMasters(t)
+		fast := clock.NewSkewed(clock.Runtime())
+		require.NoError(t, fast.SetRate(1.005))
+		client, err := inject.NewOver(d.links, redlock.WithClock(fast))
+		require.NoError(t, err)
+		defer client.Close()
+		ctx, cancel := context.WithTimeout(t.Context(), 150*time.Minute)
+		defer cancel()
+		tt.at(90*time.Minute, func() { d.restartEmpty(0, 1, 2, 3, 4) })
+
+		require.ErrorIs(t, client.Every(ctx, "job", time.Hour, 0, tt.record), context.DeadlineExceeded)
+
+		assert.Equal(t, "1h 2h", tt.finish())
+	})
+}
+
 // The last master has missed the mark's release, but has the record of the run.
 func TestEveryRepeatsNoPeriodWhoseOnlyMarkWasNeverReleased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -124,6 +159,55 @@ func TestEveryReportsAPeriodThatANewInstanceSkipsAfterDataLoss(t *testing.T) {
 
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		assert.Equal(t, "1h ok, 2h skipped, 3h ok", reports.String())
+	})
+}
+
+// The lock expires while the instance takes the period's mark. Another instance may have the lock by then.
+func TestEveryStartsNoRunWithoutItsLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tt, d := hourlyTimetable(t), newDistantMasters(t)
+		d.fail(func(r *transport.Request) bool { return r.Op == transport.OpExtend && r.Name == "job" })
+		ctx, cancel := context.WithTimeout(t.Context(), 90*time.Minute)
+		defer cancel()
+		pausesOnce := redlock.WithTrace(&redlock.Trace{Granted: func(_ string, _ redlock.Token, took time.Duration) {
+			const validity = 9898 * time.Millisecond // the default TTL, less the allowance for drift
+			if time.Since(tt.start).Truncate(time.Second) == time.Hour {
+				time.Sleep(validity - took - time.Millisecond)
+			}
+		}})
+
+		require.ErrorIs(t, d.client().Every(ctx, "job", time.Hour, 0, tt.record, pausesOnce), context.DeadlineExceeded)
+
+		assert.Equal(t, "1h+10s", tt.finish(), "the next turn runs the period")
+		assert.Zero(t, tt.logged(logsFailure))
+	})
+}
+
+// The instance has settled a period that lies a year ahead of the corrected clocks.
+func TestEveryContinuesAfterTheMastersClocksAreCorrected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tt := hourlyTimetable(t)
+		var mu sync.Mutex
+		master := fake.New(0, &mu, func() time.Time {
+			if time.Since(tt.start) < 30*time.Minute {
+				return time.Now().AddDate(1, 0, 0)
+			}
+			return time.Now()
+		})
+		client, err := inject.NewOver([]transport.Master{&fake.Link{Master: master, Run: func(r *transport.Request) transport.Reply {
+			mu.Lock()
+			defer mu.Unlock()
+			return master.Run(r)
+		}}}, redlock.WithClock(clock.Runtime()))
+		require.NoError(t, err)
+		defer client.Close()
+		ctx, cancel := context.WithTimeout(t.Context(), 150*time.Minute)
+		defer cancel()
+		time.AfterFunc(30*time.Minute, func() { mu.Lock(); master.Clear(); mu.Unlock() })
+
+		require.ErrorIs(t, client.Every(ctx, "job", time.Hour, 0, tt.record), context.DeadlineExceeded)
+
+		assert.Equal(t, "1h 2h", tt.finish())
 	})
 }
 

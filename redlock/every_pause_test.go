@@ -50,3 +50,27 @@ func TestEveryRunsAPeriodWhoseLockIsReleasedShortlyBeforeItsEnd(t *testing.T) {
 		assert.Equal(t, "1h+59m59s 2h", tt.finish())
 	})
 }
+
+// The three rounds acquire the job's lock, acquire the mark, and extend it to its hold. A pause in any further
+// round would come after the last check of the lock and the period.
+func TestEveryStartsAPunctualRunAfterThreeRoundTrips(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		captureDefaultLog(t)
+		var asked time.Time
+		var delays []time.Duration
+		noteTime := redlock.WithTrace(&redlock.Trace{Acquiring: func(context.Context, string) func(redlock.Token, error) {
+			asked = time.Now()
+			return nil
+		}})
+		ctx, cancel := context.WithTimeout(t.Context(), 90*time.Minute)
+		defer cancel()
+
+		err := newDistantMasters(t).client(noteTime).Every(ctx, "job", time.Hour, 0, func(context.Context, time.Time) error {
+			delays = append(delays, time.Since(asked))
+			return nil
+		})
+
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		assert.Equal(t, []time.Duration{3 * 2 * time.Millisecond}, delays)
+	})
+}

@@ -14,8 +14,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/clock"
-	"github.com/quorumlock/quorumlock/internal/fake"
-	"github.com/quorumlock/quorumlock/internal/keyspace"
 	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -111,6 +109,14 @@ func TestEveryTracesEachRunAndWhatKeepsItFromRunning(t *testing.T) {
 				mustAcquire(tt.t, tt.Client, "job@2000-01-01T01:00:00Z", redlock.WithMinHold(3*h))
 			},
 			want: "1h skipped, 2h ok", logs: logsMissed,
+		},
+		"a period of an instance that keeps no record": {
+			plan: func(tt *timetable) {
+				tt.call(0, 70*m)
+				tt.call(121*m, 130*m)
+				assert.NoError(tt.t, tt.Do(tt.t.Context(), "job@2000-01-01T01:00:00Z", doNothing, redlock.WithMinHold(3*h)))
+			},
+			want: "2h ok",
 		},
 		"a hung run": {
 			plan: func(tt *timetable) { tt.job = hangs(150 * m); tt.call(0, 220*m) },
@@ -224,20 +230,17 @@ func TestEverySurvivesACallbackThatPanicsAboutAHungRun(t *testing.T) {
 	})
 }
 
-func TestCronMovesTheNextDueTimeOfTheRecordToANewSchedule(t *testing.T) {
+func TestEveryWarnsOfFailingMarksOnlyOnceAMinute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		captureDefaultLog(t)
-		d := newDistantMasters(t)
-		d.serveHourly(70*time.Minute, idleJob)
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		tt, d := hourlyTimetable(t), newDistantMasters(t)
+		d.fail(func(r *transport.Request) bool { return strings.HasPrefix(r.Name, "job@") })
+		ctx, cancel := context.WithTimeout(t.Context(), 150*time.Second)
 		defer cancel()
 
-		require.ErrorIs(t, d.client().Cron(ctx, "job", "0 3 * * mon", time.UTC, idleJob), context.DeadlineExceeded)
+		require.ErrorIs(t, d.client().Every(ctx, "job", time.Second, 0, idleJob), context.DeadlineExceeded)
 
-		stored := d.links[0].(*fake.Link).Run(new(transport.ValueRequest("job@last-run", "job@last-run"))).Holder
-		last := keyspace.LastRun([]string{stored})
-		assert.Equal(t, keyspace.Succeeded, last.Result)
-		assert.Equal(t, "Jan 1 01:00, Jan 3 03:00", last.Due.Format("Jan 2 15:04, ")+last.NextDue.Format("Jan 2 15:04"))
+		assert.Equal(t, 3, tt.logged("cannot take a job's period"))
+		assert.Zero(t, tt.logged("also needs the keys"), "the cause is not a permission")
 	})
 }
 
