@@ -39,6 +39,7 @@ func TestFaultLeavesOnlyItsMasterWithoutTheKey(t *testing.T) {
 				s.Client(1).Acquire()
 				s.AwaitKey(s.Masters()...)
 				s.StepClock("C", 2*s.TTL)
+				s.StepClock("C", -2*s.TTL) // or the others would look restarted beside its uptime, and wait for a TTL
 			},
 		},
 		{
