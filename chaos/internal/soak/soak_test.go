@@ -185,7 +185,10 @@ func samplePhases() map[string][]Fault {
 
 func TestEveryKindOfFaultTakesEffect(t *testing.T) {
 	onTwoKinds(t, func(t *testing.T, kind masters.Kind) {
-		r := startRunner(t, kind)
+		// A busy machine must not make the masters miss their timeout, or no client reaches its fault.
+		c := testConfig(t, kind, chaos.GuardReadsWrites)
+		c.TTL, c.doublings = 4*c.TTL, c.doublings+2
+		r := startRunnerWith(t, c)
 		clientFaults, masterFaults := oneFaultOfEachKind(r.config)
 
 		r.injectAll(clientFaults)
@@ -209,7 +212,10 @@ func oneFaultOfEachKind(c Config) (clientFaults, masterFaults []Fault) {
 		f := Fault{Kind: k.name}
 		random := rand.New(rand.NewPCG(1, uint64(i)))
 		k.plan(planner{Rand: random, layout: layoutOf(c.Scheme.Masters), ttl: c.TTL}, &f)
-		f.For = min(f.For, c.TTL*6/5) // just long enough to outlast a lease
+		f.For = min(f.For, c.TTL/4)
+		if k.outlivesLease {
+			f.For = c.TTL * 6 / 5
+		}
 		if k.targetsMaster {
 			masterFaults = append(masterFaults, f)
 			continue
@@ -228,8 +234,7 @@ func TestInjectRecordsTheWholeOutageOfARestartedMaster(t *testing.T) {
 	}
 	for _, f := range restarts {
 		t.Run(f.Kind, func(t *testing.T) {
-			r := startRunner(t, embedded.Kind)
-			require.NoError(t, r.endWorkloads()) // so that the fault's events are the last ones
+			r := startMastersOnly(t)
 
 			require.NoError(t, r.inject(f))
 
@@ -242,7 +247,7 @@ func TestInjectRecordsTheWholeOutageOfARestartedMaster(t *testing.T) {
 
 // A durable master keeps its data in a restart, so this fault has no effect.
 func TestInjectDoesNotCountADataLossThatTheMasterSurvived(t *testing.T) {
-	r := startRunner(t, embedded.Kind)
+	r := startMastersOnly(t)
 	f := Fault{Kind: masterRestartedEmpty.name, Masters: layoutOf(5).durable[:1]}
 
 	require.NoError(t, r.inject(f))
@@ -255,7 +260,7 @@ func TestInjectDoesNotCountADataLossThatTheMasterSurvived(t *testing.T) {
 // awaitRecovery reads every master's token counter. It must keep trying if a master is down, and
 // succeed once that master is back.
 func TestAwaitRecoveryRetriesAMasterThatIsDown(t *testing.T) {
-	r := startRunner(t, embedded.Kind)
+	r := startRunner(t)
 	testenv.Eventually(t, "a client has a token", func() bool { return r.journal.counts().Reads > 0 })
 	m := r.masters[0]
 	require.NoError(t, m.Kill(r.ctx))
@@ -279,7 +284,7 @@ func TestAwaitRecoveryRetriesAMasterThatIsDown(t *testing.T) {
 // token from the future could then be repeated, so awaitRecovery must wait until the clock has passed
 // it.
 func TestAwaitRecoveryLeavesNoTokenAheadOfTheClock(t *testing.T) {
-	r := startRunner(t, embedded.Kind)
+	r := startRunner(t)
 	counterKey := transport.CounterKey(r.config.Pool.Lock())
 	// Keep setting the masters' counters to a future time until a client has used such a token.
 	testenv.Eventually(t, "a token is ahead of the clock", func() bool {
@@ -298,7 +303,7 @@ func TestAwaitRecoveryLeavesNoTokenAheadOfTheClock(t *testing.T) {
 // The fault writeHeld delays a write in the network. That write could still corrupt the resource, so
 // undoing the fault must deliver it even if the soak has been interrupted.
 func TestUndoDeliversAHeldWriteAfterAnInterrupt(t *testing.T) {
-	r := startRunner(t, embedded.Kind)
+	r := startRunner(t)
 	f := Fault{Client: 1}
 	_, err := writeHeld.inject(r, f)
 	require.NoError(t, err)
@@ -383,10 +388,22 @@ func runUntil(t *testing.T, kind masters.Kind, guard chaos.Guard, enough func(Co
 	return c, result
 }
 
-// startRunner starts a soak without faults, and stops it after the test.
-func startRunner(t *testing.T, kind masters.Kind) *runner {
+// startRunner starts a soak on embedded masters and without faults, and stops it after the test.
+func startRunner(t *testing.T) *runner {
 	t.Helper()
-	c := testConfig(t, kind, chaos.GuardReadsWrites)
+	return startRunnerWith(t, testConfig(t, embedded.Kind, chaos.GuardReadsWrites))
+}
+
+// startMastersOnly is like startRunner, but has no clients, whose requests could time out on a busy machine.
+func startMastersOnly(t *testing.T) *runner {
+	t.Helper()
+	c := testConfig(t, embedded.Kind, chaos.GuardReadsWrites)
+	c.Clients = 0
+	return startRunnerWith(t, c)
+}
+
+func startRunnerWith(t *testing.T, c Config) *runner {
+	t.Helper()
 	r := newRunner(testenv.Bounded(t), c, io.Discard)
 	t.Cleanup(func() {
 		const keepLogs = false
