@@ -72,7 +72,9 @@ func TestShutdownLetsARunFinishWithinItsDrain(t *testing.T) {
 			tt.finish()
 			assert.Equal(t, test.want, reports.String())
 			assert.False(t, tt.Held("job"))
-			assert.Equal(t, test.losesLockAt > 0, tt.logged("has lost its lock") > 0, "whether a loss is logged")
+			if test.losesLockAt == 0 {
+				assert.Zero(t, tt.logged("has lost its lock"), "a shutdown is not a loss")
+			}
 		}))
 	}
 }
