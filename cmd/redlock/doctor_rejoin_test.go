@@ -98,6 +98,7 @@ func TestDoctorShowsARestartedMasterWithoutAVote(t *testing.T) {
 func TestDoctorShowsASentinelGroupWithoutAVote(t *testing.T) {
 	t.Parallel()
 	g := startHealthyGroup(t)
+	sendTo(t, "CONFIG SET min-replicas-to-write 0", g.servers...) // the replicas can lag behind 9 MB of writes
 	fillCache(t, g.Master)
 
 	execute(envWith(g.url), "doctor").assertExit(t, exitCritical, "is nearly full", "only with a guard")
