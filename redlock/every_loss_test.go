@@ -2,6 +2,7 @@ package redlock_test
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -29,14 +30,18 @@ func (d *distantMasters) restartEmpty(masters ...int) {
 	}
 }
 
-// fail makes all masters lose the requests that match. It must be called before the first client is created.
-func (d *distantMasters) fail(matches func(*transport.Request) bool) {
-	for _, master := range d.links {
+// fail makes the given masters, or else all, answer the requests that match with err. It must be called before the
+// first client is created.
+func (d *distantMasters) fail(err error, matches func(*transport.Request) bool, masters ...int) {
+	for i, master := range d.links {
+		if masters != nil && !slices.Contains(masters, i) {
+			continue
+		}
 		link := master.(*fake.Link)
 		run := link.Run
 		link.Run = func(r *transport.Request) transport.Reply {
 			if matches(r) {
-				return transport.Reply{Err: errRequestLost}
+				return transport.Reply{Err: err}
 			}
 			return run(r)
 		}
@@ -121,14 +126,9 @@ func TestEveryRepeatsNoPeriodWhoseOnlyMarkWasNeverReleased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		captureDefaultLog(t)
 		d, runs := newDistantMasters(t), 0
-		last := d.links[4].(*fake.Link)
-		run := last.Run
-		last.Run = func(r *transport.Request) transport.Reply {
-			if r.Op == transport.OpRelease && r.Name == "job@2000-01-01T01:00:00Z" {
-				return transport.Reply{Err: errRequestLost}
-			}
-			return run(r)
-		}
+		d.fail(errRequestLost, func(r *transport.Request) bool {
+			return r.Op == transport.OpRelease && r.Name == "job@2000-01-01T01:00:00Z"
+		}, 4)
 		count := func(context.Context, time.Time) error { runs++; return nil }
 		d.serveHourly(70*time.Minute, count)
 
@@ -166,7 +166,7 @@ func TestEveryReportsAPeriodThatANewInstanceSkipsAfterDataLoss(t *testing.T) {
 func TestEveryStartsNoRunWithoutItsLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tt, d := hourlyTimetable(t), newDistantMasters(t)
-		d.fail(func(r *transport.Request) bool { return r.Op == transport.OpExtend && r.Name == "job" })
+		d.fail(errRequestLost, func(r *transport.Request) bool { return r.Op == transport.OpExtend && r.Name == "job" })
 		ctx, cancel := context.WithTimeout(t.Context(), 90*time.Minute)
 		defer cancel()
 		pausesOnce := redlock.WithTrace(&redlock.Trace{Granted: func(_ string, _ redlock.Token, took time.Duration) {

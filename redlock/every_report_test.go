@@ -233,7 +233,7 @@ func TestEverySurvivesACallbackThatPanicsAboutAHungRun(t *testing.T) {
 func TestEveryWarnsOfFailingMarksOnlyOnceAMinute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tt, d := hourlyTimetable(t), newDistantMasters(t)
-		d.fail(func(r *transport.Request) bool { return strings.HasPrefix(r.Name, "job@") })
+		d.fail(errRequestLost, func(r *transport.Request) bool { return strings.HasPrefix(r.Name, "job@") })
 		ctx, cancel := context.WithTimeout(t.Context(), 150*time.Second)
 		defer cancel()
 
@@ -241,6 +241,22 @@ func TestEveryWarnsOfFailingMarksOnlyOnceAMinute(t *testing.T) {
 
 		assert.Equal(t, 3, tt.logged("cannot take a job's period"))
 		assert.Zero(t, tt.logged("also needs the keys"), "the cause is not a permission")
+	})
+}
+
+// The first turn of the period fails, and the run follows within the minute.
+func TestEveryWarnsOfARefusedRecordSoonAfterAnotherWarning(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tt, d := hourlyTimetable(t), newDistantMasters(t)
+		d.fail(errRequestLost, func(r *transport.Request) bool {
+			return strings.HasPrefix(r.Name, "job@") && time.Since(tt.start).Truncate(time.Second) == time.Hour
+		})
+		d.fail(serverError("NOPERM no permissions to access a key"), func(r *transport.Request) bool { return r.Name == "job@last-run" })
+
+		d.serveHourly(90*time.Minute, idleJob)
+
+		assert.Equal(t, 1, tt.logged("cannot take a job's period"))
+		assert.Equal(t, 1, tt.logged("cannot record a job's run"))
 	})
 }
 

@@ -43,8 +43,8 @@ type schedule struct {
 	failing time.Time
 	backoff time.Duration
 
-	// nextWarning is the earliest time for the next line of warn, on the boot-time clock.
-	nextWarning time.Duration
+	// nextWarning is the earliest time at which warn logs each message again, on the boot-time clock.
+	nextWarning map[string]time.Duration
 }
 
 // takeTurn waits for the job's lock and tries to settle the current period, as long as starting is not done.
@@ -94,10 +94,10 @@ func (s *schedule) noteFailure(ctx context.Context, due time.Time, err error) {
 	}
 }
 
-// warn logs a problem with the masters, but at most one a minute.
+// warn logs a problem with the masters, but each message at most once a minute.
 func (s *schedule) warn(message string, due time.Time, err error) {
-	if now := s.settings.clock.Now().Boot; now >= s.nextWarning {
-		s.nextWarning = now + time.Minute
+	if now := s.settings.clock.Now().Boot; now >= s.nextWarning[message] {
+		s.nextWarning[message] = now + time.Minute
 		slog.Warn(message, "name", s.name, "due", due, errAttr(err))
 	}
 }
