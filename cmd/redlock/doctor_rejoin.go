@@ -6,18 +6,17 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorumlock/quorumlock/internal/diagnosis"
 	"github.com/quorumlock/quorumlock/internal/manual"
 	"github.com/quorumlock/quorumlock/internal/rejoin"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A checkup is the result of a health check, together with what the checking client has found out
-// about the masters' restarts and evictions.
+// A checkup is the result of a health check.
 type checkup struct {
-	health    redlock.Health
-	standings []rejoin.Standing
-	optedOut  bool  // --rejoin-delay 0
-	err       error // describes the masters, unless health lists none
+	health   redlock.Health
+	optedOut bool  // --rejoin-delay 0
+	err      error // describes the masters, unless health lists none
 }
 
 // report returns the report for a quorum of need. A master counts as unavailable if a client that
@@ -28,10 +27,11 @@ func (c checkup) report(need int) report {
 	voters, caches := 0, 0 // caches are the voters that have evicted keys
 	for i := range health.Masters {
 		m := &health.Masters[i]
-		addStanding(m, c.standings[i])
+		standing := diagnosis.Standing(*m)
+		addStanding(m, standing)
 		if len(m.Errors) == 0 {
 			voters++
-			if c.standings[i].HasEvicted {
+			if standing.HasEvicted {
 				caches++
 			}
 		}
@@ -40,9 +40,9 @@ func (c checkup) report(need int) report {
 		err = redlock.ErrNoQuorum
 	}
 	r := newReport(health, err, need)
-	evicts := func(s rejoin.Standing) bool { return s.Delay.AfterEviction() }
+	evicts := func(m redlock.MasterHealth) bool { return diagnosis.Standing(m).Delay.AfterEviction() }
 	switch {
-	case errors.Is(err, redlock.ErrNoQuorum) && slices.ContainsFunc(c.standings, evicts):
+	case errors.Is(err, redlock.ErrNoQuorum) && slices.ContainsFunc(health.Masters, evicts):
 		r.Summary += "; a cache grants no locks for as long as it keeps evicting"
 	case err == nil && voters-caches < need && !c.optedOut:
 		r.Summary += "; locking will stop whenever the masters that have evicted keys are full again"

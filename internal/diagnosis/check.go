@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/quorumlock/quorumlock/internal/rejoin"
 	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/quorum"
 )
@@ -57,7 +58,16 @@ type MasterHealth struct {
 
 	// Whether the client can see that the server has restarted empty, and that it has just evicted a key.
 	showsRestarts, showsEvictions bool
+
+	standing rejoin.Standing // see Standing
 }
+
+// Standing returns what the checking client knows of a master's restarts and evictions. It is not a method,
+// because package redlock exports the type.
+func Standing(m MasterHealth) rejoin.Standing { return m.standing }
+
+// SetStanding sets the result of [Standing].
+func SetStanding(m *MasterHealth, s rejoin.Standing) { m.standing = s }
 
 // Config holds the client settings that the masters are checked against.
 type Config struct {

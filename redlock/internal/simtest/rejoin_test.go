@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorumlock/quorumlock/internal/diagnosis"
 	"github.com/quorumlock/quorumlock/internal/rejoin"
 	"github.com/quorumlock/quorumlock/internal/testing/simredis"
 	"github.com/quorumlock/quorumlock/internal/transport"
@@ -182,7 +183,8 @@ func TestNewClientWatchesAFullMasterForOneTTL(t *testing.T) {
 		time.Sleep(time.Minute)
 		unstarted, started := s.newClient(ms), s.newClient(ms)
 		require.NoError(s, started.Start(s.ctx))
-		standing := rejoin.Standings(started.Client)
+		health, err := s.newClient(ms).Check(s.ctx)
+		require.NoError(s, err)
 
 		_, first := unstarted.TryAcquire(s.ctx, "a")
 		time.Sleep(redlock.DefaultTTL)
@@ -194,7 +196,7 @@ func TestNewClientWatchesAFullMasterForOneTTL(t *testing.T) {
 		assert.NoError(s, later)
 		assert.NoError(s, afterStart, "the watch begins with Start")
 		watched := rejoin.Delay{Left: redlock.DefaultTTL, Cause: rejoin.Watching}
-		assert.Equal(s, []rejoin.Standing{{Delay: watched, HasEvicted: true}}, standing)
+		assert.Equal(s, rejoin.Standing{Delay: watched, HasEvicted: true}, diagnosis.Standing(health.Masters[0]))
 	})
 }
 
