@@ -79,8 +79,17 @@ func TestEveryRecordsNoRunForThePeriodThatAFirstDeploymentSkips(t *testing.T) {
 }
 
 func TestCronMovesTheNextDueTimeOfTheRecordOnlyForANewSchedule(t *testing.T) {
-	for spec, want := range map[string]string{"0 * * * *": "Jan 1 02:00", "0 3 * * mon": "Jan 3 03:00"} {
-		t.Run(spec, inBubble(func(t *testing.T) {
+	const hourly, weekly = "0 * * * *", "0 3 * * mon"
+	tests := map[string]struct {
+		spec, want string
+		pause      time.Duration // after a whole period, even the same schedule skips its first one
+	}{
+		"a new schedule at once":   {spec: weekly, want: "Jan 3 03:00"},
+		"a new schedule, later":    {spec: weekly, want: "Jan 3 03:00", pause: 3 * time.Hour},
+		"the same schedule, later": {spec: hourly, want: "Jan 1 02:00", pause: 3 * time.Hour},
+	}
+	for name, tt := range tests {
+		t.Run(name, inBubble(func(t *testing.T) {
 			captureDefaultLog(t)
 			d := newDistantMasters(t)
 			serve := func(spec string, length time.Duration) {
@@ -88,15 +97,15 @@ func TestCronMovesTheNextDueTimeOfTheRecordOnlyForANewSchedule(t *testing.T) {
 				defer cancel()
 				require.ErrorIs(t, d.client().Cron(ctx, "job", spec, time.UTC, idleJob), context.DeadlineExceeded)
 			}
-			serve("0 * * * *", 70*time.Minute)
-			time.Sleep(3 * time.Hour) // the next instance finds no mark, and skips its first period
+			serve(hourly, 70*time.Minute)
+			time.Sleep(tt.pause)
 
-			serve(spec, time.Minute)
+			serve(tt.spec, time.Minute)
 
 			last := d.lastRun()
 			assert.Equal(t, keyspace.Succeeded, last.Result)
 			assert.Equal(t, "Jan 1 01:00", last.Due.Format("Jan 2 15:04"))
-			assert.Equal(t, want, last.NextDue.Format("Jan 2 15:04"))
+			assert.Equal(t, tt.want, last.NextDue.Format("Jan 2 15:04"))
 		}))
 	}
 }
