@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -522,7 +523,12 @@ func forEachAdvice(t *testing.T, check func(n Numbers, advice []Advice, text str
 	t.Helper()
 	for _, settings := range allAdviceSettings() {
 		n := mustParse(t, settings)
-		advice := Table{Numbers: n}.Advice()
+		cached, found := adviceBySettings.Load(settings)
+		if !found {
+			cached = Table{Numbers: n}.Advice()
+			adviceBySettings.Store(settings, cached)
+		}
+		advice := cached.([]Advice)
 
 		check(n, advice, fmt.Sprint(advice))
 
@@ -531,6 +537,9 @@ func forEachAdvice(t *testing.T, check func(n Numbers, advice []Advice, text str
 		}
 	}
 }
+
+// adviceBySettings saves each further call of forEachAdvice two seconds. A check must not modify the advice.
+var adviceBySettings sync.Map
 
 // allAdviceSettings combines a range of workloads with every answer, or none, to each question.
 func allAdviceSettings() (all []string) {
