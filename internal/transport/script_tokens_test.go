@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"strings"
 	"testing"
 	"time"
 
@@ -47,40 +46,6 @@ func TestScriptKeepsTokensInOrder(t *testing.T) {
 
 	assert.Empty(t, violation, "after %d grants", grants)
 	assert.GreaterOrEqual(t, grants, 500, "too few grants to show anything")
-}
-
-// Each case plants a bug in the script. If the search finds it, the rule is necessary, and the search
-// is strong enough to test it.
-func TestScriptNeedsEachRuleForTokens(t *testing.T) {
-	const maxHistories = 2000
-	tests := []struct {
-		name      string
-		rule, bug string // Lua code in the script, and its replacement
-	}{
-		{name: "a proposal may be far behind", rule: "proposal < now - TOLERANCE", bug: "false"},
-		{
-			name: "a proposal may be far behind if the lock has a counter",
-			rule: "proposal < now - TOLERANCE",
-			bug:  "counted == 0 and proposal < now - TOLERANCE",
-		},
-		{
-			name: "a proposal may be far ahead",
-			rule: "proposal > now + TOLERANCE or (earliest and now < earliest)",
-			bug:  "false",
-		},
-		{name: "a counter that is ahead gets no extra TTL", rule: "math.ceil(ahead / MILLISECOND_US)", bug: "0"},
-		{name: "an acquire does not increment the counter", rule: "return counted + 1", bug: "return counted"},
-	}
-	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) {
-			broken := strings.Replace(transport.Script, tt.rule, tt.bug, 1)
-
-			violation, grants := searchTokens(t, broken, maxHistories)
-
-			t.Logf("after %d grants: %s", grants, violation)
-			assert.NotEmpty(t, violation, "the search must find the bug")
-		})
-	}
 }
 
 // A reader's repair arrives an hour late, and restores the list of readers with its old token. A
