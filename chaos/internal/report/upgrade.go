@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/sim"
 )
 
-// This file converts stored results that have the names of package stored or the verdict
+// This file converts stored results that have the names in ../sim/stored_names.go or the verdict
 // "unreached", or that record a plan, a resource or a refused operation only as free text. It also
 // recognizes results whose clients sent no holders, or counted the vote of a restarted master.
 
