@@ -58,7 +58,7 @@ const (
 		"`redlock` and `redlock-one` rely on the servers' clocks, so a wrong clock " +
 		"[can repeat a token](../design/proofs/tokens.md#where-fencing-ends). If the clients send their holders, the guard then " +
 		"refuses one of the two, possibly the rightful one. A token from a plain INCR counter can repeat after data loss alone, " +
-		"as can [those of etcd, ZooKeeper and PostgreSQL](../guide/choosing.md#other-candidates)."
+		"as can [those of etcd, ZooKeeper and PostgreSQL](../guide/choosing.md#other-candidates) unless you take precautions."
 	notNeeded = "not needed"
 )
 

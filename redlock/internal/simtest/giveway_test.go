@@ -332,7 +332,7 @@ func TestRaceOfTwoListsHasOneWinner(t *testing.T) {
 	})
 }
 
-// The changes include those of docs/operate/changing-masters.md. Each client meets its neighbor's key on
+// The changes follow docs/operate/changing-masters.md. Each client meets its neighbor's key on
 // one master, with an attempt and with an extension, which is where a misfit would cost it the lock.
 func TestNeighboringStepsOfAChangeNeverGiveWay(t *testing.T) {
 	changes := [][2]string{
