@@ -206,7 +206,8 @@ func (f *fleet) runProcessUntil(stop fleetFault) {
 	p := &fleetProcess{Clock: clock.Runtime(), fleet: f, instance: stop.Instance, alive: alive}
 	db := sql.OpenDB(p)
 	defer db.Close()
-	locks := f.masters.NewClient(redlock.WithClock(p), redlock.WithTrace(&redlock.Trace{
+	stopsAtOnce := redlock.WithDrain(0) // a killed process finishes no run, and a deploy should interrupt one too
+	locks := f.masters.NewClient(stopsAtOnce, redlock.WithClock(p), redlock.WithTrace(&redlock.Trace{
 		Acquiring: func(context.Context, string) func(redlock.Token, error) {
 			p.waitWhilePaused()
 			return func(redlock.Token, error) {}
