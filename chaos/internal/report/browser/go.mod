@@ -5,7 +5,7 @@ go 1.27.0
 replace github.com/quorumlock/quorumlock => ../../../..
 
 require (
-	github.com/quorumlock/quorumlock v0.0.0-20270109003242-30d5dde24d16
+	github.com/quorumlock/quorumlock v0.0.0-20270109013655-52cd72c2ea74
 	github.com/chromedp/cdproto v0.162.8
 	github.com/chromedp/chromedp v0.25.0
 	github.com/stretchr/testify v1.12.1
