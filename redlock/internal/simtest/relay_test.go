@@ -390,6 +390,7 @@ func TestRelayFreesTheLockIfTheNextCallerGivesUp(t *testing.T) {
 		giveUp() // before the next caller has run
 
 		s.assertWithin(10*nearTrip, "the rival's wait", func() { s.granted(rival) })
+		<-next.done
 		assert.ErrorIs(s, next.err, context.Canceled)
 	})
 }
