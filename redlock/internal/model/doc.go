@@ -1,5 +1,5 @@
 // Package model verifies the lock's two guarantees in every reachable state of a set of small
-// models. It contains only tests.
+// models. It contains only tests, which make test-long runs.
 //
 // Most models have three masters, two or three clients, and a network that can delay, duplicate,
 // reorder or drop any request. Each test searches all states, breadth first, for a violation of its
@@ -23,7 +23,7 @@
 // Each model also includes incorrect variants of the protocol, which the search must refute. To see
 // the shortest counterexamples, run:
 //
-//	go test -v ./redlock/internal/model
+//	go test -v -tags long ./redlock/internal/model
 //
 // The faulty-master models find two holders and duplicate tokens as soon as one master too many is
 // faulty. They omit time, slots and readers, which the simulation covers on six masters. The
