@@ -20,8 +20,8 @@ func TestFileOpensStoredFiles(t *testing.T) {
 	refusals := map[string]error{
 		"579efc23-token-and-draft": nil,
 		"a64b15ad-holder-link":     fence.ErrStale,
-		"unreleased-holder-target": fence.ErrStale,
-		"unreleased-followed-link": fence.ErrStale,
+		"f9193515-holder-target":   fence.ErrStale,
+		"f9193515-followed-link":   fence.ErrStale,
 	}
 
 	onEachFixture(t, "files", refusals, func(t *testing.T, path string, refusal error) {

@@ -99,7 +99,7 @@ var keyChecks = map[string]func(k keys){
 		k.assertHeld("report:turn", holder{owner: "billing", token: storedToken})
 	},
 	"87d74040-period-mark.txt":  checkPeriodMark,
-	"unreleased-last-run.txt":   checkLastRun,
+	"d76aa88d-last-run.txt":     checkLastRun,
 	"e4aef7ed-guarded-hash.txt": checkGuardedHash,
 	"03cc5b51-guarded-hash-with-holder.txt": func(k keys) {
 		resource := fence.NewRedis(k.all[0].Client(), "resource")
