@@ -3,6 +3,7 @@ package redlock
 import (
 	"context"
 
+	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock/internal/overlap"
 	"github.com/quorumlock/quorumlock/redlock/internal/round"
@@ -17,6 +18,9 @@ type request struct {
 
 	// follower is nil for rounds that are not part of an attempt, such as a waiter's poll.
 	follower follower
+
+	// postponed is non-nil for a release that has had to wait at the gate, and is set once that is sent.
+	postponed *clock.Signal
 }
 
 // A follower acts on the replies that a request's caller may not have waited for. The only

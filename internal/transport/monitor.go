@@ -27,23 +27,37 @@ func (m *Masters) SetMonitor(monitor Monitor) {
 	}
 }
 
-// notifyMonitor reports the lane's batch, which has ended at the boot time now. Calls that expire in
-// the queue are never reported, because the master did not receive them.
-func (l *lane) notifyMonitor(now time.Duration) {
-	if l.monitor == nil {
-		return
+// Answering returns the number of masters for which fewer than this many batches in a row have found no usable
+// connection.
+func (m *Masters) Answering(failures int) (n int) {
+	for i := range m.queues {
+		if m.queues[i].failures.Load() < int64(failures) {
+			n++
+		}
 	}
+	return n
+}
+
+// notifyMonitor records and reports the result of the lane's batch, which has ended at the boot time now.
+// Calls that expire in the queue are never reported, because the master did not receive them.
+func (l *lane) notifyMonitor(now time.Duration) {
 	var timeout time.Duration
 	for i := range l.batch {
 		if !noConnection(l.batch[i].Reply.Err) {
-			l.monitor.Answered(l.index)
+			l.failures.Store(0)
+			if l.monitor != nil {
+				l.monitor.Answered(l.index)
+			}
 			return
 		}
 		timeout = max(timeout, l.batch[i].Timeout)
 	}
+	if lagged := now-l.flight.start-timeout > maxLag; lagged {
+		return
+	}
+	l.failures.Add(1)
 	err := l.batch[0].Reply.Err
-	lagged := now-l.flight.start-timeout > maxLag
-	if !lagged && !errors.Is(err, errPoolInUse) && CauseOf(err) != CauseClosed {
+	if l.monitor != nil && !errors.Is(err, errPoolInUse) && CauseOf(err) != CauseClosed {
 		l.monitor.Failed(l.index, l.flight.start, err)
 	}
 }

@@ -58,7 +58,7 @@ func (r *router) open(key queueKey) *queue {
 		return q
 	}
 	main := r.mainQueue
-	q := &queue{index: main.index, clock: main.clock, time: main.time, monitor: main.monitor, latency: main.latency}
+	q := &queue{index: main.index, clock: main.clock, time: main.time, monitor: main.monitor, failures: main.failures, latency: main.latency}
 	q.pacer = pacer{masters: main.pacer.masters, slow: key.slow}
 	if key.slow || key.look {
 		q.latency = new(atomic.Int64) // keep these round trips from affecting other requests

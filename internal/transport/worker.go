@@ -216,6 +216,9 @@ func (w *worker) abandon() {
 	for i := range w.batch {
 		w.batch[i].Reply = Reply{Err: TooLate(w.batch[i].Timeout)}
 	}
+	// A timer's goroutine goes ahead of those that are ready to run, among which the worker may be waiting with
+	// its reply. After a yield, the delay shows such a backlog; see maxLag.
+	runtime.Gosched()
 	w.queue.Settle()
 	w.work(w.queue)
 }

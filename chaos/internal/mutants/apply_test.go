@@ -31,7 +31,7 @@ func TestMutantsForJudgesApplyToTheSource(t *testing.T) {
 }
 
 func TestMutantsForNamedTestsApplyToTheSource(t *testing.T) {
-	_, err := mutants.ApplySwitched(root, slices.Concat(mutants.ForJobs(), mutants.ForRelays())...)
+	_, err := mutants.ApplySwitched(root, slices.Concat(mutants.ForJobs(), mutants.ForOverload(), mutants.ForRelays())...)
 
 	require.NoError(t, err)
 }

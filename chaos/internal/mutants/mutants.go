@@ -30,6 +30,9 @@ var (
 
 	//go:embed relays.txt
 	forRelays string
+
+	//go:embed overload.txt
+	forOverload string
 )
 
 // All returns the mutants listed in all.txt.
@@ -42,11 +45,14 @@ func ForJobs() []Mutant { return parse(forJobs) }
 // redlock/internal/simtest.
 func ForRelays() []Mutant { return parse(forRelays) }
 
+// ForOverload returns the mutants listed in overload.txt. Their Caught field names a test of package redlock.
+func ForOverload() []Mutant { return parse(forOverload) }
+
 // ForJudges returns the mutants listed in judges.txt. Their Caught field names a checker in
 // redlock/internal/simtest. Several checkers may share a mutant.
 func ForJudges() []Mutant {
 	all := parse(forJudges)
-	known := slices.Concat(All(), ForRelays(), all)
+	known := slices.Concat(All(), ForRelays(), ForOverload(), all)
 	for i, m := range all {
 		// An entry without a patch refers to the first mutant of that name.
 		if m.Patch == "" {

@@ -19,6 +19,10 @@ func TestQuickTestsCatchEveryRelayMutant(t *testing.T) {
 	assertNamedTestsFail(t, "redlock/internal/simtest", "simtest", mutants.ForRelays())
 }
 
+func TestQuickTestsCatchEveryOverloadMutant(t *testing.T) {
+	assertNamedTestsFail(t, "redlock", "redlock_test", mutants.ForOverload())
+}
+
 // assertNamedTestsFail runs each mutant against the test that it names, in the package pkg of the folder
 // dir. make test shows that the same tests pass without a mutant.
 func assertNamedTestsFail(t *testing.T, dir, pkg string, all []mutants.Mutant) {

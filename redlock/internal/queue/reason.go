@@ -19,13 +19,13 @@ var (
 // An outcome lives only as long as its queue. An idle client therefore never reports a past outage,
 // and a dead shard of a Redis Cluster does not affect the errors for locks on other shards.
 type outcome struct {
-	known bool          // whether any request has had a result yet
-	err   error         // why the request failed, or nil if the lock was granted
+	known bool          // whether any request has had a result yet; see also [Set.Delay]
+	err   error         // why the request failed or is delayed, or nil if the lock was granted
 	asOf  time.Duration // boot time before which results are out of date
 }
 
 // isOutage reports whether the request failed because of the masters rather than a holder.
-func (o outcome) isOutage() bool { return o.err != nil && !errors.Is(o.err, ErrHeld) }
+func (o outcome) isOutage() bool { return o.known && o.err != nil && !errors.Is(o.err, ErrHeld) }
 
 // Report records the result of a request for the named lock, as of the given boot time. A nil err
 // means that the lock was granted. Report does nothing if the lock has no queue, or if the queue
@@ -47,6 +47,14 @@ func (s *Set) Report(name string, asOf time.Duration, err error) {
 		// queue would keep reporting the outage for seconds after the masters recover.
 		q.Inbox.interrupt()
 	}
+}
+
+// Delay records that the front caller cannot send its request yet, for the given reason. The earlier result
+// then no longer explains why the other callers wait.
+func (s *Set) Delay(q *Queue, reason error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	q.outcome = outcome{err: reason, asOf: q.outcome.asOf}
 }
 
 // setOutcome stores a result and wakes the callers in [Set.awaitOutcome]. Set.mu must be held.

@@ -10,6 +10,8 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/fake"
 	"github.com/quorumlock/quorumlock/internal/transport"
+	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/redlock/internal/gate"
 	"github.com/quorumlock/quorumlock/redlock/internal/link"
 	"github.com/quorumlock/quorumlock/redlock/internal/round"
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
@@ -66,7 +68,7 @@ func inCluster(t *testing.T, test func(*testing.T, *cluster)) {
 			})
 		}
 		c.link = link.New(links, clock.Runtime())
-		c.voters = round.NewVoters(c.link)
+		c.voters = round.NewVoters(c.link, gate.New(c.link, quorum.Majority(c.link.Masters.Len())))
 		defer c.link.Close(time.Minute)
 		test(t, c)
 	})

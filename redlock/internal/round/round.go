@@ -17,6 +17,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/checked"
 	"github.com/quorumlock/quorumlock/internal/rejoin"
 	"github.com/quorumlock/quorumlock/internal/transport"
+	"github.com/quorumlock/quorumlock/redlock/internal/gate"
 	"github.com/quorumlock/quorumlock/redlock/internal/link"
 	"github.com/quorumlock/quorumlock/redlock/internal/vote"
 )
@@ -27,14 +28,15 @@ type Voters struct {
 	History *rejoin.History
 
 	link *link.Link
+	gate *gate.Gate
 
 	// awaitedReports is set once the client has waited for stragglers; see firstReportWait.
 	awaitedReports atomic.Bool
 }
 
-// NewVoters returns the masters of l, of which nothing is known yet.
-func NewVoters(l *link.Link) *Voters {
-	return &Voters{History: rejoin.NewHistory(l.Masters.Len()), link: l}
+// NewVoters returns the masters of l, of which nothing is known yet. Their rounds count as load at g.
+func NewVoters(l *link.Link, g *gate.Gate) *Voters {
+	return &Voters{History: rejoin.NewHistory(l.Masters.Len()), link: l, gate: g}
 }
 
 // Rules holds the settings that a round needs.
@@ -86,6 +88,9 @@ type Round struct {
 	// SeenHolders lists the values that an earlier round has returned from [Round.UnconfirmedHolders].
 	SeenHolders []string
 
+	// Admission is set if the round has needed the gate's permission.
+	Admission gate.Admission
+
 	voters   *Voters
 	rules    Rules
 	observer Observer
@@ -125,6 +130,9 @@ type Round struct {
 
 	// remind is true if the observer has asked to be reminded of the next reply.
 	remind bool
+
+	// flight is what the gate needs to know of the replies. See flight.go.
+	flight flight
 }
 
 // Init sets up an empty ballot and records the start time. The request must already be filled in.
@@ -138,7 +146,7 @@ func (r *Round) Init(voters *Voters, rules Rules, observer Observer) {
 
 // Send sends the request to all masters.
 func (r *Round) Send() {
-	r.voters.link.BeginWork()
+	r.begin()
 	var minUptimes []time.Duration
 	if r.Shared && r.Report {
 		var few [8]time.Duration
@@ -153,7 +161,7 @@ func (r *Round) Send() {
 // SendTo sends the request to the given masters only. The others are counted as having replied that
 // the key does not exist.
 func (r *Round) SendTo(masters []int) {
-	r.voters.link.BeginWork()
+	r.begin()
 	for master := range r.Votes {
 		if slices.Contains(masters, master) {
 			r.voters.link.Masters.SendTo(master, &r.Request, r)
@@ -168,6 +176,7 @@ func (r *Round) SendTo(masters []int) {
 func (r *Round) Receive(master int, reply transport.Reply) {
 	vetoes := r.observer.Screen(master, reply)
 	r.mu.Lock()
+	landed := r.countForGate(reply.Err)
 	r.count(master, reply, vetoes)
 	if r.caller != nil && (r.policy.Decided(&r.Ballot) || r.policy.shortens(&r.Ballot)) {
 		r.caller.Set()
@@ -178,6 +187,9 @@ func (r *Round) Receive(master int, reply transport.Reply) {
 	remind := r.remind
 	followsGrant := r.reviewing && r.mayBeOverruled()
 	r.mu.Unlock()
+	if landed {
+		r.leaveGate(reply.Err)
+	}
 	if followsGrant {
 		r.reviewGrant()
 	}

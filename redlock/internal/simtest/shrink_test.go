@@ -66,7 +66,7 @@ func shrink(t *testing.T, smallest plan.Plan, f *verify.Failure) (plan.Plan, *ve
 var (
 	optionalClientFields = []string{
 		"Retry", "Retention", "DriftFactor", "Shared", "OtherLibraries",
-		"Cold", "Idle", "Starts", "GoRedis", "Clock",
+		"Cold", "Idle", "Starts", "GoRedis", "Clock", "Limit",
 	}
 	optionalCallerFields = []string{
 		"Again", "Deadline", "Linger", "Extends", "Fails", "Reenters", "End",

@@ -25,6 +25,7 @@ type search struct {
 	timeout   time.Duration // master timeout; 0 means redlock's default for the TTL
 	rejoin    bool          // restarted masters do not count for the length of a lease
 	repeats   int           // the shared master runs each client's first n acquires twice
+	limit     int           // the rounds that a client's gate admits; 0 leaves that to the client
 	mixed     bool          // clients use every lock feature; see mixed
 	revokes   bool          // an operator revokes each grant; see revokeSoon
 	errors    bool          // clients also request a corrupt lock; see requestBrokenLock
@@ -87,6 +88,7 @@ func searches() []search {
 		{name: "extending-few-reached", draw: loseMajority, guard: chaos.GuardReadsWrites, work: 2 * ttl, extend: 20 * ttl, exclusive: true},
 		{name: "extending-vanish", draw: evictMajority, guard: chaos.GuardReadsWrites, work: 2 * ttl, extend: 20 * ttl},
 		{name: "mixed", draw: mixedFaults, guard: chaos.GuardReadsWrites, mixed: true, exclusive: true, tidy: noReturn},
+		{name: "mixed-overload", draw: mixedFaults, guard: chaos.GuardReadsWrites, mixed: true, exclusive: true, limit: 1},
 		{name: "mixed-vanish", draw: mixedFaultsAndEvict, guard: chaos.GuardReadsWrites, mixed: true, counting: true},
 		{name: "released-while-extended", draw: evictBeforeRelease, guard: chaos.GuardReadsWrites, extend: 20 * ttl, tidy: noReturn},
 		{name: "revoked", fault: "late-packets", guard: chaos.NoGuard, work: ttl * 3 / 4, extend: 20 * ttl, revokes: true, exclusive: true},

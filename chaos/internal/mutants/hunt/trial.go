@@ -9,6 +9,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/check"
 	"github.com/quorumlock/quorumlock/chaos/internal/sim"
 	"github.com/quorumlock/quorumlock/internal/inject"
+	"github.com/quorumlock/quorumlock/internal/testhook"
 	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -97,6 +98,9 @@ func (t *trial) scheme() chaos.Scheme {
 		}
 		var err error
 		w.client, err = inject.NewOver(w.masters(), opts...)
+		if t.search.limit > 0 && err == nil {
+			testhook.Of(w.client).FixLimit(t.search.limit)
+		}
 		if t.search.errors {
 			w.requestBrokenLock()
 		}

@@ -101,6 +101,7 @@ func Generate(seed uint64) Plan {
 	g.drawCommonSettings()
 	g.maybeReportLosses()
 	g.maybeAddCrowds()
+	g.maybeNarrowGates()
 	return g.Plan
 }
 

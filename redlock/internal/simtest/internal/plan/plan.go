@@ -53,6 +53,7 @@ type ClientSpec struct {
 	Idle           int           `yaml:",omitempty"` // connections that the application has left in each pool
 	Starts         bool          `yaml:",omitempty"` // it calls Start first
 	NoMessages     bool          `yaml:",omitempty"` // its masters cannot wake it, so it waits without a ticket
+	Limit          int           `yaml:",omitempty"` // the rounds that its gate admits; 0 leaves that to the client
 	GoRedis        GoRedisConfig `yaml:",omitempty"`
 	Clock          ClockSpec     `yaml:",omitempty,flow"`
 }

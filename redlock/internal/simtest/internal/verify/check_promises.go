@@ -49,6 +49,10 @@ func (r *recorder) checkReason(c *call, err error, contextDone bool) {
 		return // the error may be about an earlier term, another lock of the set, or the minimum hold
 	}
 
+	if isOverload(err) {
+		return // see checkOverload
+	}
+
 	reasons := ReasonsOf(err)
 	neverAsked := contextDone && len(reasons) == 0 && c.lastAsked == 0
 	r.check(freeLockIsGranted, len(reasons) == 1 || neverAsked, c.names[0],

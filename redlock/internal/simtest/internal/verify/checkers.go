@@ -48,6 +48,7 @@ var (
 	deadHolderFreesLock       = newChecker("gone-holder", "A lock whose holder is gone is free")
 	leaderIsReplaced          = newChecker("leader", "A leader (Client.Lead) that is stopped is replaced")
 	slowMastersDelayNothing   = newChecker("slow-masters", "No call waits for the slower masters")
+	overloadMakesCallersWait  = newChecker("overload", "A client that is offered more calls")
 	locksSurvive              = newChecker("survival", "A lock that is extended")
 )
 

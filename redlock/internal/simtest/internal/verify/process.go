@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorumlock/quorumlock/internal/testhook"
 	"github.com/quorumlock/quorumlock/internal/testing/simredis"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/internal/simtest/internal/plan"
@@ -47,6 +48,9 @@ func (r *run) newProcess(c *plan.ClientSpec) *process {
 	}
 	r.coverage.countUse(redlock.WithClock) // the world adds this option
 	p.Client = r.ConnectWith(newClient, c.Trips, plan.GoRedisOptions[c.GoRedis], r.clientOptions(c)...)
+	if c.Limit > 0 {
+		testhook.Of(p.Client.Client).FixLimit(c.Limit)
+	}
 	p.LocalClock.Step(c.Clock.Ahead)
 	r.Must(p.LocalClock.SetRate(1 + c.Clock.Drift))
 

@@ -19,7 +19,7 @@ func (r *recorder) checkingTrace(c *call) *redlock.Trace {
 		return c.crowd.trace
 	}
 	trace := &redlock.Trace{
-		Refused: func(string, error) {}, // otherwise Lead logs
+		Refused: func(_ string, err error) { r.checkRefusal(c, err) },
 		RoundStarted: func(op redlock.Op, _ string) {
 			if op == transport.OpAcquire || op == transport.OpConfirm {
 				r.mu.Lock()

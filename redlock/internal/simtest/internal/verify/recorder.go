@@ -159,6 +159,7 @@ func (r *recorder) finish(c *call, err error, locks ...*redlock.Lock) (grants []
 	r.checkAcquisition(c)
 	r.checkMaxWait(c)
 	if err != nil {
+		r.checkOverload(c, err)
 		r.checkFailure(c, err)
 		r.expectCleanUp(c)
 	}

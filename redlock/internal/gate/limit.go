@@ -1,0 +1,86 @@
+package gate
+
+import (
+	"time"
+
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/transport"
+)
+
+// No fixed limit suits every client. One on a twentieth of a core can have only a few dozen rounds in
+// flight, and one whose masters are 30 ms away needs a thousand to keep them busy. So each round votes:
+//
+//   - The target is 1.25 times the round trip without a backlog, plus 1/32 of the time that the round was
+//     allowed. With the default timeout and nearby masters, that is 16 ms. A longer backlog would add
+//     latency and cache misses, but no throughput.
+//   - A round within the target raises the limit by one, which doubles it in a round trip. If twice its time
+//     would be too close to a timeout, it adds only a quarter.
+//   - A round that took over twice the target lowers the limit by one.
+//
+// Doubling the limit at most doubles the time, so the limit comes to rest between the two.
+//
+// Below one batch, the target has a sixth of the allowed time instead. Smaller batches cost throughput, and often
+// gain nothing, because the rounds are waiting for the process's other goroutines rather than for each other.
+const (
+	minLimit   = 16
+	firstLimit = 256 // one batch of the transport
+	maxLimit   = transport.MaxInFlight
+)
+
+// An Admission describes how a round has passed the gate. The zero value has no vote on the limit.
+type Admission struct {
+	// Allowed is how long the round can take: the master timeout, or less if its caller has less time.
+	Allowed time.Duration
+
+	// Waited is true if the gate was full. Only such a round shows what the limit costs.
+	Waited bool
+}
+
+// A Sample describes a finished round.
+type Sample struct {
+	Admission
+
+	// Took is how long the round was in flight.
+	Took time.Duration
+
+	// Answered is true if a quorum answered.
+	Answered bool
+}
+
+// A limit is the number of rounds that may be in flight.
+type limit struct {
+	current, least, most float64
+
+	// trip estimates how long a round takes without a backlog.
+	trip time.Duration
+}
+
+func newLimit() limit {
+	return limit{current: firstLimit, least: minLimit, most: maxLimit, trip: clock.Forever}
+}
+
+func (l *limit) fix(rounds float64) { l.current, l.least, l.most = rounds, rounds, rounds }
+
+func (l *limit) rounds() int { return int(l.current) }
+
+// adjust counts a round's vote. Rounds that have not waited only let the limit recover to its first value.
+func (l *limit) adjust(s Sample) {
+	// If rounds stay slow at the lowest limit, the cause is not a backlog, so the masters have moved away.
+	if s.Answered && (s.Took < l.trip || l.current == l.least) {
+		l.trip = s.Took
+	}
+	backlog := s.Allowed / 32
+	if l.current < firstLimit {
+		backlog = s.Allowed / 6
+	}
+	target := min(l.trip, s.Allowed)*5/4 + backlog
+	mayGrow := s.Answered && s.Took <= target && (s.Waited || l.current < firstLimit)
+	switch timedOut := !s.Answered && s.Took >= s.Allowed; {
+	case timedOut || s.Took > 2*target:
+		l.current = max(l.current-1, l.least)
+	case mayGrow && s.Took <= s.Allowed/4:
+		l.current = min(l.current+1, l.most)
+	case mayGrow:
+		l.current = min(l.current+0.25, l.most)
+	}
+}

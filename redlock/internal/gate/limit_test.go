@@ -1,0 +1,72 @@
+package gate
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+)
+
+const ms = time.Millisecond
+
+// settle lets a limit see a hundred round trips of a client with unlimited callers, and returns the longest time
+// that a round took after the first ten. roundTime gives that time for a number of rounds in flight.
+func (l *limit) settle(allowed time.Duration, roundTime func(inFlight int) time.Duration) (longest time.Duration) {
+	for trip := range 100 {
+		took := roundTime(l.rounds()) // each round waits behind all the others
+		for range l.rounds() {
+			l.adjust(Sample{Took: min(took, allowed), Allowed: allowed, Waited: true, Answered: took < allowed})
+			if trip >= 10 {
+				longest = max(longest, took)
+			}
+		}
+	}
+	return longest
+}
+
+// costing returns the round time of masters with this round trip, if each round in flight adds cost.
+func costing(trip, cost time.Duration) func(int) time.Duration {
+	return func(inFlight int) time.Duration { return trip + time.Duration(inFlight)*cost }
+}
+
+func TestLimitFollowsTheTimeThatRoundsTake(t *testing.T) {
+	tests := map[string]struct {
+		trip, cost, allowed time.Duration
+		least, most         int
+	}{
+		"nearby masters":        {trip: ms, cost: 40 * time.Microsecond, allowed: 500 * ms, least: firstLimit, most: maxLimit},
+		"distant masters":       {trip: 200 * ms, cost: 10 * time.Microsecond, allowed: 500 * ms, least: maxLimit, most: maxLimit},
+		"a twentieth of a core": {trip: ms, cost: 4 * ms, allowed: 500 * ms, least: minLimit, most: firstLimit / 2},
+		"short deadlines":       {trip: ms, cost: 100 * time.Microsecond, allowed: 20 * ms, least: minLimit, most: firstLimit - 1},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			l := newLimit()
+
+			longest := l.settle(test.allowed, costing(test.trip, test.cost))
+
+			assert.GreaterOrEqual(t, l.rounds(), test.least)
+			assert.LessOrEqual(t, l.rounds(), test.most)
+			assert.LessOrEqual(t, longest, test.allowed)
+		})
+	}
+}
+
+func TestLimitRecoversAfterTheMastersHaveMovedAway(t *testing.T) {
+	l := newLimit()
+	l.settle(500*ms, costing(ms, 0))
+
+	l.settle(500*ms, costing(300*ms, 0))
+
+	assert.Equal(t, maxLimit, l.rounds())
+}
+
+func TestLimitDoesNotGrowWithoutBeingTested(t *testing.T) {
+	l := newLimit()
+
+	for range maxLimit {
+		l.adjust(Sample{Took: ms, Allowed: 500 * ms, Answered: true})
+	}
+
+	assert.Equal(t, firstLimit, l.rounds())
+}
