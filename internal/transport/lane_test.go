@@ -266,6 +266,20 @@ func TestLanesOverlapSoonAfterAMasterHasMovedAway(t *testing.T) {
 	}
 }
 
+func TestLanesOverlapOnlyFullBatchesToANearbyMaster(t *testing.T) {
+	for callers, want := range map[int]int{maxBatch: 1, 8 * maxBatch: maxFullBatches} {
+		t.Run(fmt.Sprint(callers, " callers"), func(t *testing.T) {
+			const nearby = 200 * time.Microsecond
+			path := newSimulatedPath(t, oneMaster, nearby)
+
+			path.startCallers(callers)
+			path.clock.Advance(100 * nearby)
+
+			assert.Equal(t, want, path.maxInFlight)
+		})
+	}
+}
+
 func TestLanesOpenNoConnectionForOneCallAtATime(t *testing.T) {
 	path := newSimulatedPath(t, oneMaster, 30*time.Millisecond)
 

@@ -24,6 +24,9 @@ import (
 //     For example, if the shortest is 20 ms, most must be 25 ms or less. The last 16 round trips
 //     suffice if most are within 1/16 of their minimum, or 21.25 ms in this example.
 //
+// Full batches overlap at any distance, because they are no smaller for it. Otherwise a master that has a
+// backlog would be idle while the client handles one batch's replies and encodes the next.
+//
 // Each overlapping batch needs its own connection; see [pacer.connectionsFor].
 
 const (
@@ -47,6 +50,10 @@ const (
 	// shortWait divides the distant masters into two groups. If the round trip is no longer than
 	// this, a call occasionally waits for an earlier batch in order to save a connection.
 	shortWait = 5 * time.Millisecond
+
+	// maxFullBatches is how many full batches may be in flight to a master that is not distant. That is
+	// enough to keep the client, the master and the network between them busy.
+	maxFullBatches = 4
 
 	// The pacer needs minTrips samples to reach a decision and keeps maxTrips. The last fewTrips
 	// suffice if they are tightly clustered, so that it adapts quickly when a master moves.
@@ -88,6 +95,9 @@ type pacer struct {
 
 	// distance is the shortest round trip if the master counts as distant, and 0 otherwise.
 	distance time.Duration
+
+	// answered is true if the latest batch has succeeded.
+	answered bool
 }
 
 // A batchInFlight describes a batch that has been sent but not yet answered.
@@ -105,6 +115,11 @@ type batchInFlight struct {
 // far reports whether the master is distant enough for batches of ordinary requests to overlap.
 func (p *pacer) far() bool { return p.distance > 0 && p.lanes > 1 && !p.slow }
 
+// backlogged reports whether the demand is high enough for full batches of ordinary requests to overlap.
+func (p *pacer) backlogged() bool {
+	return p.demand >= 2*maxBatch && p.answered && p.lanes > 1 && !p.slow
+}
+
 // untilNext returns the time until the next batch may start, or clock.Forever if it must wait for a
 // reply. An overlapping batch starts as soon as it has accumulated one lane's share of the demand,
 // which is a single call if there are enough lanes for all. Smaller batches are spaced evenly over
@@ -117,7 +132,13 @@ func (p *pacer) untilNext(waiting int, now time.Duration) time.Duration {
 	if p.slow && p.batches < p.lanes { // spread the lanes over the timeout
 		return p.last.start + p.slowTimeout/time.Duration(p.lanes) - now
 	}
-	if p.batches == p.lanes || !p.last.overlaps || !p.far() {
+	if p.batches == p.lanes || !p.last.overlaps {
+		return clock.Forever
+	}
+	if !p.far() {
+		if p.backlogged() && waiting >= maxBatch && p.batches < maxFullBatches {
+			return 0
+		}
 		return clock.Forever
 	}
 	if hasItsShare := waiting*p.lanes >= p.demand; hasItsShare {
@@ -153,6 +174,9 @@ func (p *pacer) connectionsFor(waiting int, now time.Duration) int {
 	if usually := bits.OnesCount64(p.waitHistory) > 64/2; !usually {
 		return 0
 	}
+	if !p.far() {
+		waiting = min(waiting, maxFullBatches-p.batches)
+	}
 	p.waitHistory, p.neededConns = 0, p.batches+waiting
 	return waiting
 }
@@ -165,7 +189,7 @@ func (p *pacer) batchStarted(calls int, now time.Duration) batchInFlight {
 		p.waitHistory <<= max(idleTrips, 0)
 	}
 	p.batches, p.calls = p.batches+1, p.calls+calls
-	p.last = batchInFlight{start: now, calls: calls, overlaps: p.far()}
+	p.last = batchInFlight{start: now, calls: calls, overlaps: p.far() || p.backlogged()}
 	return p.last
 }
 
@@ -173,7 +197,7 @@ func (p *pacer) batchStarted(calls int, now time.Duration) batchInFlight {
 // took argument is the round-trip time, or 0 if the batch failed. After a failure, the master gets
 // one batch of ordinary requests at a time until a batch succeeds.
 func (p *pacer) batchFinished(f batchInFlight, took time.Duration) {
-	p.distance = 0
+	p.distance, p.answered = 0, took > 0
 	if took > 0 {
 		if len(p.trips) == maxTrips {
 			p.trips = slices.Delete(p.trips, 0, 1)

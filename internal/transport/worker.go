@@ -178,6 +178,9 @@ func yieldToCallers(lastBatchSize int) {
 	if lastBatchSize == 1 {
 		return // there is probably only one caller, which yielding would just delay
 	}
+	if lastBatchSize >= maxBatch {
+		return // the next batch is probably full already
+	}
 	start := time.Now()
 	for range max(1, lastBatchSize/callsPerYield) {
 		runtime.Gosched()
