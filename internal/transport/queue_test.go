@@ -262,3 +262,17 @@ func assertSplitByCost(t *testing.T, batch []Call, wantFirst int) {
 	assert.Len(t, parts[0], wantFirst, "requests in the first script call")
 	assert.Equal(t, namesIn(batch), namesIn(slices.Concat(parts...)), "requests in all script calls")
 }
+
+func TestRemoveKeepsTheOtherCallsInOrder(t *testing.T) {
+	for _, n := range []int{10, 4 * maxBatch} { // moves the back of a short queue, and the front of a long one
+		var q queue
+		for i := range n {
+			q.waiting = append(q.waiting, Call{deadline: time.Duration(i)})
+		}
+		want := slices.Concat(q.waiting[:2], q.waiting[7:])
+
+		q.remove(2, 7)
+
+		assert.Equal(t, want, q.waiting)
+	}
+}
