@@ -80,7 +80,7 @@ func (w *worker) redial() error {
 	}
 	start := time.Now()
 	err := withNewConnection(w.ctx, w.lender(), w.timeout, func(*redis.Conn) {})
-	if !failedIn("dial", err) {
+	if !failedIn("dial", err) || w.cutDialShort(time.Since(start)) {
 		h.failing.Store(false)
 		return nil
 	}
@@ -88,4 +88,11 @@ func (w *worker) redial() error {
 		h.refusalTrip.Store(int64(time.Since(start)))
 	}
 	return err
+}
+
+// cutDialShort reports whether a redial that failed after this time had less time than the pool would have
+// given it. Such a dial may only be slow, as when the first address of a host name does not answer.
+func (w *worker) cutDialShort(took time.Duration) bool {
+	limit, dialTimeout := handshakeTimeouts*w.timeout, w.lender().Options().DialTimeout
+	return took >= limit && (dialTimeout <= 0 || dialTimeout > limit)
 }

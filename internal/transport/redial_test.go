@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"os"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -183,5 +184,37 @@ func TestRedialEndsWithTheOutage(t *testing.T) {
 		require.NoError(f, acquire(true))
 
 		assert.Equal(f, int32(1), hook.dials.Load(), "dials for a second connection")
+	})
+}
+
+// A dial takes this long if the first address of a host name does not answer.
+func TestRedialReachesAMasterWhoseDialNeedsMostOfItsDialTimeout(t *testing.T) {
+	withSlowDials := func(o *redis.Options) {
+		const dialTime = 2 * handshakeTimeouts * redialTimeout
+		dial := o.Dialer
+		o.PoolSize, o.DialTimeout = 1000, dialTime+time.Second
+		o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			if clock.Runtime().Sleep(ctx, dialTime) != nil {
+				return nil, &net.OpError{Op: "dial", Net: network, Err: os.ErrDeadlineExceeded}
+			}
+			return dial(ctx, network, addr)
+		}
+	}
+	withFixture(t, withSlowDials, func(f *fixture) {
+		acquire := f.acquirer()
+		acquireFor := func(d time.Duration) (last error) {
+			for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+				last = acquire(false)
+			}
+			return last
+		}
+		require.NoError(f, acquireFor(20*time.Second))
+		f.master.dials.failing.Store(true) // as after a failed dial of the pool
+		start := f.server.Stop()
+		require.Error(f, acquireFor(20*time.Second))
+
+		start()
+
+		assert.NoError(f, acquireFor(20*time.Second))
 	})
 }
