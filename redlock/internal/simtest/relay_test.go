@@ -235,22 +235,25 @@ func TestRelayShortensNoLeaseByMuch(t *testing.T) {
 func TestRelayBooksOnlyCallersWithTheSameOptions(t *testing.T) {
 	type options = []redlock.Option
 	hold := options{redlock.WithMinHold(10 * ms), redlock.WithMaxWait(second)}
+	traced := options{onRound(func(redlock.Op) {})}
 	tests := map[string]struct {
+		client        options
 		first, second options
 		passes        bool
 	}{
-		"another wait":  {second: options{redlock.WithMaxWait(second)}, passes: true},
-		"equal TTLs":    {first: options{redlock.WithTTL(second)}, second: options{redlock.WithTTL(second)}, passes: true},
-		"another TTL":   {second: options{redlock.WithTTL(2 * usualTTL)}},
-		"another owner": {second: options{redlock.WithOwner("other")}},
-		"larger quorum": {second: options{redlock.WithQuorum(4)}},
-		"a trace":       {second: options{onRound(func(redlock.Op) {})}},
-		"minimum holds": {first: hold, second: hold},
+		"another wait":                       {second: options{redlock.WithMaxWait(second)}, passes: true},
+		"equal TTLs":                         {first: options{redlock.WithTTL(second)}, second: options{redlock.WithTTL(second)}, passes: true},
+		"another TTL":                        {second: options{redlock.WithTTL(2 * usualTTL)}},
+		"another owner":                      {second: options{redlock.WithOwner("other")}},
+		"larger quorum":                      {second: options{redlock.WithQuorum(4)}},
+		"a trace":                            {second: options{onRound(func(redlock.Op) {})}},
+		"the same trace beside the client's": {client: options{onRound(func(redlock.Op) {})}, first: traced, second: traced, passes: true},
+		"minimum holds":                      {first: hold, second: hold},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			onFiveMasters(t, seeds(1), func(s *situation) {
-				c := s.clientAt(nearTrip)
+				c := s.clientAt(nearTrip, tt.client...)
 				var first, next *queuedCall
 				s.behindHolder(c, func() {
 					first, next = s.queueCall(s.ctx, c, tt.first...), s.queueCall(s.ctx, c, tt.second...)
