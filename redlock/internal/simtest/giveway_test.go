@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -260,6 +261,28 @@ func TestHolderGivesWayWhenItMeetsAnotherHolder(t *testing.T) {
 			})
 		}
 	}
+}
+
+// Both holders have the second slot, and the first is free.
+func TestHolderOfASlotGivesWayWhenItMeetsAnotherHolderOfThatSlot(t *testing.T) {
+	onMasters(t, []int{5}, seeds(1), func(s *situation) {
+		secondSlot := func(c *world.Client) *redlock.Lock {
+			both := []*redlock.Lock{s.hold(c, "lock", redlock.WithSlots(2)), s.hold(c, "lock", redlock.WithSlots(2))}
+			slices.SortFunc(both, func(a, b *redlock.Lock) int { return a.Slot() - b.Slot() })
+			require.NoError(s, both[0].Release(s.ctx))
+			return both[1]
+		}
+		old, c := s.listClient("A", ms), s.listClient("ABCDE", ms)
+		first := secondSlot(old)
+		heal := c.Links[0].Break(world.Refusal)
+		l := secondSlot(c)
+
+		heal()
+		time.Sleep(usualTTL / 2)
+
+		s.requireGaveWay(l.Err(), redlock.ErrLost)
+		assert.NoError(s, first.Err())
+	})
 }
 
 // The holder lacks master A, where it finds a key that no running holder has.
