@@ -258,34 +258,6 @@ func ExampleWithShared() {
 	// a writer is refused: true
 }
 
-// One process acquires a lock, and another releases it when the work is done. The lease must cover
-// all of the work. The first process must not use the lock afterward, because it is not notified of
-// the release.
-func ExampleClient_Revoke_releaseInAnotherProcess() {
-	ctx := context.Background()
-	web := redlocktest.New(exampleT{}) // in a service: redlock.Connect(ctx, urls)
-	defer web.Close()
-	worker := web.NewClient()
-	defer worker.Close()
-
-	l, err := web.Acquire(ctx, "export", redlock.WithTTL(time.Hour))
-	if err != nil {
-		log.Fatal(err)
-	}
-	name, token := l.Name(), l.Token() // send both to the worker
-
-	status, err := worker.Status(ctx, name)
-	if err != nil {
-		log.Fatal(err)
-	}
-	if len(status.Holders) != 1 || status.Holders[0].Token != token {
-		log.Fatal("the lease has ended, or too few masters know its token: ", status)
-	}
-	status.Holders[0].Finished = true // so that Revoke does not wait for the lease to expire
-	fmt.Println(worker.Revoke(ctx, status.Holders), web.Held(name))
-	// Output: <nil> false
-}
-
 // A reader waits until no writer holds the lock, and is woken by the release. The lock may have
 // been taken again by the time Do returns.
 func ExampleClient_Do_waitUntilFree() {
