@@ -41,15 +41,17 @@ func TestBenchPrintsEveryMeasurement(t *testing.T) {
 	rows := func(n int, row string) string { return strings.Repeat(row, n) + `\n` }
 
 	// Five masters have six peers, of which only five run on loopback and on a hot lock. One Redis has
-	// four. A latency table has one more row, for quorumlock.
+	// four. One peer of each gets more calls than it can serve. A latency table has one more row, for quorumlock.
 	assertOutputMatches(t, []string{"bench", "--rounds=1", "--interval=1ms", "--redlock", redlock},
-		`128 callers.*four callers.*one caller.*32 clients`,
+		`128 callers.*1,024 callers.*four callers.*one caller.*32 clients`,
 		`Five masters: throughput, 1, 1, 1.5, 2 and 2 ms away`+header+ours+rows(6, peer),
 		`Five masters: throughput, loopback`+header+ours+rows(5, peer),
+		`Five masters: more calls`+header+ours+rows(1, peer),
 		`Five masters: one hot lock`+header+ours+rows(5, peer),
 		`Five masters: latency`+header+rows(7, latency),
 		`One Redis: throughput, 1.5 ms away`+header+ours+rows(4, peer),
 		`One Redis: throughput, loopback`+header+ours+rows(4, peer),
+		`One Redis: more calls`+header+ours+rows(1, peer),
 		`One Redis: one hot lock`+header+ours+rows(4, peer),
 		`One Redis: latency`+header+rows(5, latency),
 		`Five masters: latency.*\n\n.*locks/s, 1, 1, 30, 30 and 70 ms away.*handover, all 20 ms away`,

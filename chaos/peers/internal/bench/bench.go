@@ -24,7 +24,7 @@
 // go-redis's experimental AutoPipeline in half and in full duplex and, for redsync, rueidis. See
 // contenders.go and drivers.go for the complete settings.
 //
-// If an acquisition or a release fails, the benchmark stops with an error.
+// If an acquisition or a release fails, the benchmark stops with an error, except in a burst or an overload.
 //
 // # Networks
 //
@@ -61,6 +61,11 @@
 // "Throughput": Each caller acquires and releases locks in a tight loop, using a new name each
 // time. All callers share one client, except in the 32-client column, which models 32 processes.
 // Those clients run in a single program but share no connections.
+//
+// "More calls than a client can serve": In a burst, all callers start at once, with a deadline of 20 s. In an
+// overload, calls with a deadline of 1 s arrive for 4 s, at 1.5 times the rate that this contender has just
+// reached with 128 callers, and the last 2 s count. Only successful pairs count.
+// quorumlock has its default master timeout of 500 ms, and the peers keep their long ones.
 //
 // "One hot lock": All callers want the same lock. Each holds it for 1 ms, releases it, and asks for it
 // again at once. The figure does not show whether every caller is served; "One lock, many processes" does.

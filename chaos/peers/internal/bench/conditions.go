@@ -25,6 +25,7 @@ type section struct {
 var sections = []section{
 	{title: "throughput", ratios: true, conditions: []condition{
 		{"128 callers", zones, tightLoop(1, 128), formatThroughput},
+		{"1,024 callers", zones, tightLoop(1, 1024), formatThroughput},
 		{"four callers", zones, tightLoop(1, 4), formatThroughput},
 		{"one caller", zones, tightLoop(1, 1), formatThroughput},
 		{"32 clients, one caller each", zones, tightLoop(32, 1), formatThroughput},
@@ -32,6 +33,10 @@ var sections = []section{
 	{title: "throughput", ratios: true, conditions: []condition{
 		{"128 callers", loopback, tightLoop(1, 128), formatThroughput},
 		{"one caller", loopback, tightLoop(1, 1), formatThroughput},
+	}},
+	{title: "more calls than a client can serve", ratios: true, conditions: []condition{
+		{"30,000 callers at once", loopback, burst(30_000), formatThroughput},
+		{"arrivals at 1.5 times the capacity", loopback, overload(1.5), formatThroughput},
 	}},
 	{title: "one hot lock, held for 1 ms", ratios: true, conditions: []condition{
 		{"one client, 16 callers", zones, hotLock(1, 16), formatThroughput},

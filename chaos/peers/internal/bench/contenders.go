@@ -37,14 +37,21 @@ type group struct {
 var (
 	onFive = &contender{
 		name:    "quorumlock",
-		connect: func(c *closers, at endpoints) (locker, error) { return c.quorumlock(at.masters) },
+		connect: func(c *closers, at endpoints) (locker, error) { return c.quorumlock(at.masters, at.options...) },
 	}
 	onOne = &contender{
 		name:    "quorumlock on one Redis",
-		connect: func(c *closers, at endpoints) (locker, error) { return c.quorumlock(at.single()) },
+		connect: func(c *closers, at endpoints) (locker, error) { return c.quorumlock(at.single(), at.options...) },
 	}
 	onEtcd       = &contender{name: "etcd, three members", connect: (*closers).etcdMutex}
 	plainRedsync = &contender{name: "redsync, plain go-redis", connect: redsyncOn(plain.pool)}
+
+	batchedRedsync   = &contender{name: "redsync, fail fast, `AutoPipeline`", connect: redsyncOn(halfDuplex.pool, failFast)}
+	batchedRedislock = &contender{name: "redislock, `AutoPipeline`", connect: redislockOn(halfDuplex)}
+
+	// forExcess lists the contenders for more calls than a client can serve. The two peers are the fastest
+	// with 128 callers on loopback. Without batching, a peer would need minutes.
+	forExcess = []*contender{onFive, batchedRedsync, onOne, batchedRedislock}
 
 	failFast = redsync.WithFailFast(true)
 
@@ -52,7 +59,7 @@ var (
 		{title: "Five masters", ours: onFive, peers: []*contender{
 			plainRedsync,
 			{"redsync, fail fast, plain go-redis", redsyncOn(plain.pool, failFast)},
-			{"redsync, fail fast, `AutoPipeline`", redsyncOn(halfDuplex.pool, failFast)},
+			batchedRedsync,
 			{"redsync, fail fast, full-duplex `AutoPipeline`", redsyncOn(fullDuplex.pool, failFast)},
 			// With fail fast, Unlock can fail on this driver.
 			{"redsync, rueidis", redsyncOn(rueidisPool)},
@@ -60,7 +67,7 @@ var (
 		}},
 		{title: "One Redis", ours: onOne, peers: []*contender{
 			{"redislock, plain go-redis", redislockOn(plain)},
-			{"redislock, `AutoPipeline`", redislockOn(halfDuplex)},
+			batchedRedislock,
 			{"redislock, full-duplex `AutoPipeline`", redislockOn(fullDuplex)},
 			{"rueidislock", (*closers).rueidislock},
 		}},

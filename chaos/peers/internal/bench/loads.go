@@ -19,6 +19,7 @@ type load struct {
 	callers      int  // number of callers that each client opens connections for in advance
 	warmUpRounds int  // rounds to discard, since a client may open more connections under this load
 	sharesLock   bool // all callers want one lock
+	exceeds      bool // the load is more than a client can serve, so calls may fail; see excess.go
 	run          func(ctx context.Context, clients []locker, interval time.Duration) (samples []float64, err error)
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/internal/await"
 	"github.com/quorumlock/quorumlock/internal/speed"
+	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // settleTime lets a contender finish its background work so that it does not slow down the next
@@ -23,7 +24,13 @@ func (b *testbed) measure(ctx context.Context, of condition) (_ results, err err
 	if err != nil {
 		return nil, err
 	}
+	if of.load.exceeds {
+		at.options = []redlock.Option{defaultTimeout}
+	}
 	running := slices.DeleteFunc(contenders(), func(c *contender) bool {
+		if of.load.exceeds {
+			return !slices.Contains(forExcess, c)
+		}
 		return c == onEtcd && (at.etcd == "" || of.load.sharesLock)
 	})
 	var opened closers

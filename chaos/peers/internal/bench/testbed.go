@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/internal/servers/masters"
+	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // A network specifies the round-trip times to the servers, in milliseconds. The etcd leader is as
@@ -48,6 +49,8 @@ func (n network) String() string {
 type endpoints struct {
 	masters []string
 	etcd    string // "" on a direct network
+
+	options []redlock.Option // for quorumlock's clients
 }
 
 // single returns the master to use for a single-master lock. Its latency equals the quorum's.
