@@ -345,6 +345,46 @@ func TestCallThatGetsItsPermitTooLateReportsAnOverload(t *testing.T) {
 	})
 }
 
+func TestCallBehindAPostponedReleaseGetsTheLock(t *testing.T) {
+	withBusyClient(t, 1, func(t *testing.T, c *busyClient) {
+		c.admitOnly(1)
+		var locks []*redlock.Lock
+		for i := range 3 { // the third release finds no room
+			locks = append(locks, mustAcquire(t, c.Client, fmt.Sprint(i), redlock.WithBackgroundRelease()))
+		}
+		for _, l := range locks {
+			mustRelease(t, l)
+		}
+
+		assert.NoError(t, c.Do(t.Context(), "2", doNothing, redlock.WithMaxWait(0)))
+	})
+}
+
+func TestBlockedCallbackOfAcquireAllDelaysOtherLocksOnlyBriefly(t *testing.T) {
+	withBusyClient(t, 1, func(t *testing.T, c *busyClient) {
+		c.admitOnly(2)
+		unblock := make(chan struct{})
+		defer close(unblock)
+		go c.AcquireAll(t.Context(), []string{"a", "b"}, redlock.WithTrace(&redlock.Trace{RoundStarted: func(redlock.Op, string) { <-unblock }}))
+		synctest.Wait()
+
+		assert.NoError(t, c.Do(t.Context(), "other", doNothing, redlock.WithMaxWait(busyTimeout)))
+	})
+}
+
+func TestMaxWaitCoversBothTheGateAndTheQueue(t *testing.T) {
+	withBusyClient(t, 1, func(t *testing.T, c *busyClient) {
+		mustAcquire(t, c.Client, "lock")
+		c.keepBusyFor(t, time.Second)
+		began := time.Now()
+
+		_, err := c.Acquire(t.Context(), "lock", redlock.WithMaxWait(2*time.Second), redlock.WithOwner("other"))
+
+		require.ErrorIs(t, err, redlock.ErrHeld)
+		assert.Equal(t, 2*time.Second, time.Since(began))
+	})
+}
+
 func TestShortMaxWaitSucceedsOnABusyClient(t *testing.T) {
 	withBusyClient(t, 1, func(t *testing.T, c *busyClient) {
 		c.keepBusyFor(t, busyTimeout/2)

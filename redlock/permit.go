@@ -48,7 +48,7 @@ func (a *acquisition) awaitPermit(rounds int, maxWait func() time.Duration) (p p
 	}
 
 	if a.front != nil && !a.core.gate.QuorumIsDown() {
-		a.core.queues.Delay(a.front, overloadError{a.name})
+		a.core.queues.Delay(a.front, gateError{name: a.name})
 	}
 	holdsLock := a.ctx.Value(lockctx.Key{}) != nil
 	began := a.core.Clock.Now()
@@ -87,10 +87,11 @@ func (a *acquisition) endEarlyPermit() {
 // maxWaitForAttempt returns how long the caller may wait for the permit of an attempt.
 //
 // That is at least one master timeout, so that a short [WithMaxWait] or a last try does not fail on a client
-// that is merely busy. A limit of 0 only rules out the wait for a holder, as in TryAcquire.
+// that is merely busy. A limit of 0 only rules out the wait for a holder, as in TryAcquire, unless it is
+// what remains of a shared limit.
 func (a *acquisition) maxWaitForAttempt() time.Duration {
 	limit := a.settings.maxWait
-	if limit == 0 {
+	if limit == 0 && !a.settings.sharesWait {
 		limit = a.settings.defaultWait()
 	}
 	if limit == NoLimit {
@@ -117,10 +118,7 @@ func (a *acquisition) giveUpAtGate(waited time.Duration) error {
 	if a.ctx.Err() != context.Canceled {
 		a.core.warnOfOverload(waited)
 	}
-	var reason error = overloadError{a.name}
-	if a.core.gate.QuorumIsDown() {
-		reason = fmt.Errorf("redlock: acquire %q: %w has answered the client's latest requests", a.name, ErrNoQuorum)
-	}
+	reason := gateError{name: a.name, outage: a.core.gate.QuorumIsDown()}
 	if interruption == nil {
 		return reason
 	}
@@ -137,14 +135,24 @@ func (c *core) warnOfOverload(waited time.Duration) {
 	slog.Warn("redlock: client is overloaded", "waited", waited, "help", manual.URL("docs/operate/observing.md#overload"))
 }
 
-// An overloadError is the reason of a caller whose time ran out at the gate, or behind a caller that waits
-// there. It matches none of the exported errors, because it says nothing about the lock or the masters.
-type overloadError struct{ name string }
-
-func (e overloadError) Error() string {
-	return fmt.Sprintf("redlock: acquire %q: %v", e.name, lockctx.ErrOverloaded)
+// A gateError is the reason of a caller whose time ran out at the gate, or behind a caller that waits there.
+// Except in an outage, it matches none of the exported errors, because the lock may be free and the masters
+// healthy.
+type gateError struct {
+	name   string
+	outage bool
 }
 
-func (overloadError) Unwrap() error { return lockctx.ErrOverloaded }
+func (e gateError) Error() string { return fmt.Sprintf("redlock: acquire %q: %v", e.name, e.Unwrap()) }
 
-func isOverload(err error) bool { return errors.Is(err, lockctx.ErrOverloaded) }
+func (e gateError) Unwrap() error {
+	if e.outage {
+		return ErrNoQuorum
+	}
+	return lockctx.ErrOverloaded
+}
+
+func endedAtGate(err error) bool {
+	_, ok := errors.AsType[gateError](err)
+	return ok
+}

@@ -48,7 +48,7 @@ func NewMasters(masters []Master, c clock.Clock) *Masters {
 		q.clock = c
 		q.time = &m.time
 		q.pacer.masters = len(masters)
-		q.latency, q.failures = new(atomic.Int64), new(atomic.Int64)
+		q.latency, q.failures = new(atomic.Int64), new(failureStreak)
 		m.routers[i].mainQueue = q
 		m.routers[i].shards = shardsOf(master)
 		m.smallPool = m.smallPool || slowLanes(master) <= 1

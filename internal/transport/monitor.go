@@ -2,6 +2,7 @@ package transport
 
 import (
 	"errors"
+	"sync/atomic"
 	"time"
 )
 
@@ -27,11 +28,26 @@ func (m *Masters) SetMonitor(monitor Monitor) {
 	}
 }
 
+// A failureStreak counts the batches in a row that have found no usable connection to a master.
+type failureStreak struct {
+	length atomic.Int64
+
+	// last is the boot time at which the latest of those batches ended.
+	last atomic.Int64
+}
+
+// add counts a batch, unless it overlapped the previous one, because a single stall fails all of those.
+func (s *failureStreak) add(start, end time.Duration) {
+	if last := s.last.Load(); int64(start) >= last && s.last.CompareAndSwap(last, int64(end)) {
+		s.length.Add(1)
+	}
+}
+
 // Answering returns the number of masters for which fewer than this many batches in a row have found no usable
 // connection.
 func (m *Masters) Answering(failures int) (n int) {
 	for i := range m.queues {
-		if m.queues[i].failures.Load() < int64(failures) {
+		if m.queues[i].failures.length.Load() < int64(failures) {
 			n++
 		}
 	}
@@ -44,7 +60,7 @@ func (l *lane) notifyMonitor(now time.Duration) {
 	var timeout time.Duration
 	for i := range l.batch {
 		if !noConnection(l.batch[i].Reply.Err) {
-			l.failures.Store(0)
+			l.failures.length.Store(0)
 			if l.monitor != nil {
 				l.monitor.Answered(l.index)
 			}
@@ -55,7 +71,7 @@ func (l *lane) notifyMonitor(now time.Duration) {
 	if lagged := now-l.flight.start-timeout > maxLag; lagged {
 		return
 	}
-	l.failures.Add(1)
+	l.failures.add(l.flight.start, now)
 	err := l.batch[0].Reply.Err
 	if l.monitor != nil && !errors.Is(err, errPoolInUse) && CauseOf(err) != CauseClosed {
 		l.monitor.Failed(l.index, l.flight.start, err)

@@ -276,3 +276,14 @@ func TestRemoveKeepsTheOtherCallsInOrder(t *testing.T) {
 		assert.Equal(t, want, q.waiting)
 	}
 }
+
+func TestFailureStreakCountsOverlappingBatchesOnce(t *testing.T) {
+	var s failureStreak
+
+	s.add(10, 500)
+	s.add(20, 510)
+	assert.EqualValues(t, 1, s.length.Load())
+
+	s.add(500, 1000)
+	assert.EqualValues(t, 2, s.length.Load())
+}

@@ -65,9 +65,13 @@ func (l *limit) rounds() int { return int(l.current) }
 
 // adjust counts a round's vote. Rounds that have not waited only let the limit recover to its first value.
 func (l *limit) adjust(s Sample) {
-	// If rounds stay slow at the lowest limit, the cause is not a backlog, so the masters have moved away.
-	if s.Answered && (s.Took < l.trip || l.current == l.least) {
+	// If rounds stay slow where the limit stops falling, the masters have probably moved away.
+	atOneBatch := l.rounds() == firstLimit-1 && s.Took <= s.Allowed/3
+	if s.Answered && (s.Took < l.trip || l.current == l.least || atOneBatch) {
 		l.trip = s.Took
+	}
+	if s.Answered && s.Allowed < l.trip {
+		return // no limit would have helped this caller
 	}
 	backlog := s.Allowed / 32
 	if l.current < firstLimit {

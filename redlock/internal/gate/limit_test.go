@@ -53,12 +53,24 @@ func TestLimitFollowsTheTimeThatRoundsTake(t *testing.T) {
 }
 
 func TestLimitRecoversAfterTheMastersHaveMovedAway(t *testing.T) {
+	for trip := 10 * ms; trip < 400*ms; trip += 10 * ms {
+		l := newLimit()
+		l.settle(500*ms, costing(ms, 0))
+
+		l.settle(500*ms, costing(trip, 0))
+
+		assert.Equal(t, maxLimit, l.rounds(), "at %v", trip)
+	}
+}
+
+func TestLimitIgnoresCallersWithLessTimeThanARoundTrip(t *testing.T) {
 	l := newLimit()
-	l.settle(500*ms, costing(ms, 0))
 
-	l.settle(500*ms, costing(300*ms, 0))
+	for range maxLimit {
+		l.adjust(Sample{Took: 30 * ms, Allowed: 5 * ms, Answered: true})
+	}
 
-	assert.Equal(t, maxLimit, l.rounds())
+	assert.Equal(t, firstLimit, l.rounds())
 }
 
 func TestLimitDoesNotGrowWithoutBeingTested(t *testing.T) {

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/quorumlock/quorumlock/redlock/internal/lease"
 )
 
 // Reasons for a wait. Package redlock exports and documents them.
@@ -57,6 +59,15 @@ func (s *Set) Delay(q *Queue, reason error) {
 	q.outcome = outcome{err: reason, asOf: q.outcome.asOf}
 }
 
+// DelayRelease is like Delay, for a front caller that has released l, and stays until that release is sent.
+func (s *Set) DelayRelease(l *lease.Lease, reason error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if q := s.byName[l.Name]; q != nil && q.lease == l {
+		q.outcome = outcome{err: reason, asOf: q.outcome.asOf}
+	}
+}
+
 // setOutcome stores a result and wakes the callers in [Set.awaitOutcome]. Set.mu must be held.
 func (q *Queue) setOutcome(asOf time.Duration, err error) {
 	if !q.outcome.known {
@@ -93,7 +104,7 @@ func (s *Set) Reason(q *Queue, own error) error {
 // reason implements [Set.Reason]. Set.mu must be held.
 func (q *Queue) reason(own error) error {
 	switch {
-	case q.lease == nil && q.outcome.err != nil:
+	case (q.lease == nil || !q.outcome.known) && q.outcome.err != nil:
 		return q.outcome.err
 	case !q.outcome.known:
 		return fmt.Errorf("redlock: acquire %q: %w has answered yet", q.name, ErrNoQuorum)
