@@ -23,7 +23,9 @@ const longWait = time.Second
 // A permit allows a caller to send.
 type permit struct {
 	gate.Permit
-	gate.Admission
+
+	// allowed is how long the caller's rounds can take; see [gate.Sample].
+	allowed time.Duration
 
 	// waited is how long the caller has waited for the permit, and issued is when that wait ended.
 	waited time.Duration
@@ -41,7 +43,7 @@ func (a *acquisition) awaitPermit(rounds int, maxWait func() time.Duration) (p p
 	if deadline, ok := a.ctx.Deadline(); ok {
 		timeLeft = max(time.Until(deadline), 0)
 	}
-	p.Allowed = min(a.settings.masterTimeout, timeLeft)
+	p.allowed = min(a.settings.masterTimeout, timeLeft)
 	var ok bool
 	if p.Permit, ok = a.core.gate.TryEnter(rounds); ok {
 		return p, nil
@@ -54,7 +56,7 @@ func (a *acquisition) awaitPermit(rounds int, maxWait func() time.Duration) (p p
 	began := a.core.Clock.Now()
 	p.Permit, ok = a.core.gate.Enter(a.ctx, gate.Caller{Rounds: rounds, MaxWait: maxWait(), TimeLeft: timeLeft, Urgent: a.urgent || holdsLock})
 	p.issued = a.core.Clock.Now()
-	p.Waited, p.waited = true, p.issued.Since(began)
+	p.waited = p.issued.Since(began)
 	if !ok || a.interrupted() != nil {
 		p.End()
 		return p, a.giveUpAtGate(p.waited)

@@ -122,11 +122,15 @@ func (g *Gate) Enter(ctx context.Context, c Caller) (_ Permit, ok bool) {
 	return Permit{g, c.Rounds}, true
 }
 
-// MayRelease reports whether a release can be sent at once. If not, pass it to [Gate.Postpone].
-func (g *Gate) MayRelease() bool {
+// TryRelease returns a permit for a release, unless it must be passed to [Gate.Postpone].
+func (g *Gate) TryRelease() (_ Permit, ok bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return !g.releasesWait() && g.hasRoomForRelease()
+	if g.releasesWait() || !g.hasRoomForRelease() {
+		return Permit{}, false
+	}
+	g.reserved++
+	return Permit{g, 1}, true
 }
 
 // Postpone calls send in the background, once there is room for a release. send must not block.
@@ -137,11 +141,13 @@ func (g *Gate) Postpone(send func()) {
 	g.admit()
 }
 
-// Sent counts a round as in flight, until the matching call to [Gate.Done].
-func (g *Gate) Sent() {
+// Sent counts a round as in flight, until the matching call to [Gate.Done]. It returns how many are in
+// flight now.
+func (g *Gate) Sent() (load int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.inFlight++
+	return g.inFlight
 }
 
 // Done ends a round's flight. s is the round's vote on the limit. Done does not block.
@@ -189,7 +195,7 @@ func (g *Gate) Close() {
 func (g *Gate) FixLimit(rounds int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.limit.fix(float64(rounds))
+	g.limit.fix(rounds)
 }
 
 // load returns the number of rounds that count toward the limit. In an outage, the permits still count. The
@@ -205,13 +211,13 @@ func (g *Gate) load(outage bool) int {
 // hasRoom reports whether another caller may have a permit. It must not overtake a release, which may be
 // that of its own lock.
 func (g *Gate) hasRoom() bool {
-	return !g.releasesWait() && g.load(g.QuorumIsDown()) < g.limit.rounds()
+	return !g.releasesWait() && g.load(g.QuorumIsDown()) < g.limit.current
 }
 
 // hasRoomForRelease gives way after a single failed batch, so that a release takes at most two timeouts in an
 // outage. A false alarm does little harm, because the client repeats the releases that time out.
 func (g *Gate) hasRoomForRelease() bool {
-	return g.load(g.quorumHasFailed(1)) < g.limit.rounds()+min(g.limit.rounds(), firstLimit)
+	return g.load(g.quorumHasFailed(1)) < g.limit.current+min(g.limit.current, firstLimit)
 }
 
 func (g *Gate) releasesWait() bool { return g.releasing || len(g.releases) > 0 }
@@ -228,7 +234,7 @@ func (g *Gate) admit() {
 		w.admitted = true
 		w.signal.Set()
 	}
-	if crowded := g.line.len() > int(g.limit.most); crowded != g.crowded.Load() {
+	if crowded := g.line.len() > g.limit.most; crowded != g.crowded.Load() {
 		g.crowded.Store(crowded)
 	}
 }

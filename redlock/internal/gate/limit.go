@@ -13,8 +13,7 @@ import (
 //   - The target is 1.25 times the round trip without a backlog, plus 1/32 of the time that the round was
 //     allowed. With the default timeout and nearby masters, that is 16 ms. A longer backlog would add
 //     latency and cache misses, but no throughput.
-//   - A round within the target raises the limit by one, which doubles it in a round trip. If twice its time
-//     would be too close to a timeout, it adds only a quarter.
+//   - A round within the target raises the limit by one, which can double it in a round trip.
 //   - A round that took over twice the target lowers the limit by one.
 //
 // Doubling the limit at most doubles the time, so the limit comes to rest between the two.
@@ -27,18 +26,13 @@ const (
 	maxLimit   = transport.MaxInFlight
 )
 
-// An Admission describes how a round has passed the gate. The zero value has no vote on the limit.
-type Admission struct {
-	// Allowed is how long the round can take: the master timeout, or less if its caller has less time.
+// A Sample describes a finished round. The zero value has no vote on the limit.
+type Sample struct {
+	// Allowed is how long the round could take: the master timeout, or less if its caller had less time.
 	Allowed time.Duration
 
-	// Waited is true if the gate was full. Only such a round shows what the limit costs.
-	Waited bool
-}
-
-// A Sample describes a finished round.
-type Sample struct {
-	Admission
+	// Load is the result of its call to [Gate.Sent].
+	Load int
 
 	// Took is how long the round was in flight.
 	Took time.Duration
@@ -49,7 +43,7 @@ type Sample struct {
 
 // A limit is the number of rounds that may be in flight.
 type limit struct {
-	current, least, most float64
+	current, least, most int
 
 	// trip estimates how long a round takes without a backlog.
 	trip time.Duration
@@ -59,14 +53,12 @@ func newLimit() limit {
 	return limit{current: firstLimit, least: minLimit, most: maxLimit, trip: clock.Forever}
 }
 
-func (l *limit) fix(rounds float64) { l.current, l.least, l.most = rounds, rounds, rounds }
+func (l *limit) fix(rounds int) { l.current, l.least, l.most = rounds, rounds, rounds }
 
-func (l *limit) rounds() int { return int(l.current) }
-
-// adjust counts a round's vote. Rounds that have not waited only let the limit recover to its first value.
+// adjust counts a round's vote.
 func (l *limit) adjust(s Sample) {
 	// If rounds stay slow where the limit stops falling, the masters have probably moved away.
-	atOneBatch := l.rounds() == firstLimit-1 && s.Took <= s.Allowed/3
+	atOneBatch := l.current == firstLimit-1 && s.Took <= s.Allowed/3
 	if s.Answered && (s.Took < l.trip || l.current == l.least || atOneBatch) {
 		l.trip = s.Took
 	}
@@ -78,13 +70,19 @@ func (l *limit) adjust(s Sample) {
 		backlog = s.Allowed / 6
 	}
 	target := min(l.trip, s.Allowed)*5/4 + backlog
-	mayGrow := s.Answered && s.Took <= target && (s.Waited || l.current < firstLimit)
 	switch timedOut := !s.Answered && s.Took >= s.Allowed; {
 	case timedOut || s.Took > 2*target:
 		l.current = max(l.current-1, l.least)
-	case mayGrow && s.Took <= s.Allowed/4:
+	case s.Answered && s.Took <= target && l.current < s.safeLoad():
 		l.current = min(l.current+1, l.most)
-	case mayGrow:
-		l.current = min(l.current+0.25, l.most)
 	}
+}
+
+// safeLoad returns the limit that a round within the target vouches for: twice its own load, or a quarter more
+// if it was not far from its timeout. After a slow period, any such round restores the first limit.
+func (s Sample) safeLoad() int {
+	if s.Took > s.Allowed/8 {
+		return max(s.Load*5/4, firstLimit)
+	}
+	return max(s.Load*2, firstLimit)
 }

@@ -13,9 +13,10 @@ const ms = time.Millisecond
 // that a round took after the first ten. roundTime gives that time for a number of rounds in flight.
 func (l *limit) settle(allowed time.Duration, roundTime func(inFlight int) time.Duration) (longest time.Duration) {
 	for trip := range 100 {
-		took := roundTime(l.rounds()) // each round waits behind all the others
-		for range l.rounds() {
-			l.adjust(Sample{Took: min(took, allowed), Allowed: allowed, Waited: true, Answered: took < allowed})
+		load := l.current
+		took := roundTime(load) // each round waits behind all the others
+		for range load {
+			l.adjust(Sample{Took: min(took, allowed), Allowed: allowed, Load: load, Answered: took < allowed})
 			if trip >= 10 {
 				longest = max(longest, took)
 			}
@@ -45,8 +46,8 @@ func TestLimitFollowsTheTimeThatRoundsTake(t *testing.T) {
 
 			longest := l.settle(test.allowed, costing(test.trip, test.cost))
 
-			assert.GreaterOrEqual(t, l.rounds(), test.least)
-			assert.LessOrEqual(t, l.rounds(), test.most)
+			assert.GreaterOrEqual(t, l.current, test.least)
+			assert.LessOrEqual(t, l.current, test.most)
 			assert.LessOrEqual(t, longest, test.allowed)
 		})
 	}
@@ -59,7 +60,7 @@ func TestLimitRecoversAfterTheMastersHaveMovedAway(t *testing.T) {
 
 		l.settle(500*ms, costing(trip, 0))
 
-		assert.Equal(t, maxLimit, l.rounds(), "at %v", trip)
+		assert.Equal(t, maxLimit, l.current, "at %v", trip)
 	}
 }
 
@@ -70,15 +71,15 @@ func TestLimitIgnoresCallersWithLessTimeThanARoundTrip(t *testing.T) {
 		l.adjust(Sample{Took: 30 * ms, Allowed: 5 * ms, Answered: true})
 	}
 
-	assert.Equal(t, firstLimit, l.rounds())
+	assert.Equal(t, firstLimit, l.current)
 }
 
 func TestLimitDoesNotGrowWithoutBeingTested(t *testing.T) {
 	l := newLimit()
 
 	for range maxLimit {
-		l.adjust(Sample{Took: ms, Allowed: 500 * ms, Answered: true})
+		l.adjust(Sample{Took: ms, Allowed: 500 * ms, Load: firstLimit / 2, Answered: true})
 	}
 
-	assert.Equal(t, firstLimit, l.rounds())
+	assert.Equal(t, firstLimit, l.current)
 }

@@ -9,6 +9,7 @@ import (
 // answered or no longer can, whether or not the caller still waits. So a stalled master delays no caller, and
 // callers that give up early cannot flood the transport.
 type flight struct {
+	load             int
 	active           bool
 	answered, failed int16
 }
@@ -17,8 +18,7 @@ type flight struct {
 func (r *Round) begin() {
 	r.voters.link.BeginWork()
 	if r.Op != transport.OpExtend { // many held locks would leave no room for callers
-		r.flight = flight{active: true}
-		r.voters.gate.Sent()
+		r.flight = flight{active: true, load: r.voters.gate.Sent()}
 	}
 }
 
@@ -41,8 +41,8 @@ func (r *Round) countForGate(err error) (landed bool) {
 // leaveGate reports the end of the flight. err is the error of the reply that ended it.
 func (r *Round) leaveGate(err error) {
 	var sample gate.Sample
-	if r.Admission.Allowed > 0 {
-		sample = gate.Sample{Took: r.voters.link.Clock.Now().Boot - r.Start.Boot, Admission: r.Admission, Answered: err == nil}
+	if r.Allowed > 0 {
+		sample = gate.Sample{Took: r.voters.link.Clock.Now().Boot - r.Start.Boot, Allowed: r.Allowed, Load: r.flight.load, Answered: err == nil}
 	}
 	r.voters.gate.Done(sample)
 }

@@ -88,8 +88,8 @@ type Round struct {
 	// SeenHolders lists the values that an earlier round has returned from [Round.UnconfirmedHolders].
 	SeenHolders []string
 
-	// Admission is set if the round has needed the gate's permission.
-	Admission gate.Admission
+	// Allowed is set if the round has needed the gate's permission; see [gate.Sample].
+	Allowed time.Duration
 
 	voters   *Voters
 	rules    Rules
