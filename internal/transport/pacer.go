@@ -24,8 +24,8 @@ import (
 //     For example, if the shortest is 20 ms, most must be 25 ms or less. The last 16 round trips
 //     suffice if most are within 1/16 of their minimum, or 21.25 ms in this example.
 //
-// Full batches overlap at any distance, because they are no smaller for it. Otherwise a master that has a
-// backlog would be idle while the client handles one batch's replies and encodes the next.
+// Full batches to a single master overlap at any distance, because they are no smaller for it. Otherwise client
+// and master would take turns being idle. With several masters, the others keep the client busy meanwhile.
 //
 // Each overlapping batch needs its own connection; see [pacer.connectionsFor].
 
@@ -117,7 +117,7 @@ func (p *pacer) far() bool { return p.distance > 0 && p.lanes > 1 && !p.slow }
 
 // backlogged reports whether the demand is high enough for full batches of ordinary requests to overlap.
 func (p *pacer) backlogged() bool {
-	return p.demand >= 2*maxBatch && p.answered && p.lanes > 1 && !p.slow
+	return p.masters == 1 && p.demand >= 2*maxBatch && p.answered && p.lanes > 1 && !p.slow
 }
 
 // untilNext returns the time until the next batch may start, or clock.Forever if it must wait for a
