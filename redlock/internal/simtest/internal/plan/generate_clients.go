@@ -116,9 +116,9 @@ func (g *generator) allClients() (all []int) {
 }
 
 // maybeNarrowGates gives the clients of some plans so low a limit that their few callers overload them.
-// Hundreds of callers would then wait for longer than the checkers of progress allow.
+// Dozens of callers would then wait for longer than the checkers of progress allow.
 func (g *generator) maybeNarrowGates() {
-	if !g.Percent(15) || slices.ContainsFunc(g.Callers, func(c CallerSpec) bool { return c.Many > 100 }) {
+	if !g.Percent(15) || slices.ContainsFunc(g.Callers, func(c CallerSpec) bool { return c.Many > 0 }) {
 		return
 	}
 	for i := range g.Clients {

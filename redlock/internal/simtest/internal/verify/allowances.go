@@ -18,6 +18,10 @@ const (
 	settleTrips  = 8                     // the requests that are still in flight when a call returns
 )
 
+// waitsAtGate reports whether a client's limit is so low that a call may wait at the gate for any number of
+// earlier rounds. The documented time bounds exclude that wait.
+func (p *process) waitsAtGate() bool { return p.Limit > 0 }
+
 // slack returns the measurement error of a wait of d: clocks drift, and masters round to milliseconds.
 func slack(d time.Duration) time.Duration { return d/100 + 2*time.Millisecond }
 

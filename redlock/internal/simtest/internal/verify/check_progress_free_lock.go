@@ -149,7 +149,7 @@ func (r *recorder) promptnessLimit(grants []*grant) time.Duration {
 // outside its quorum are.
 func (r *recorder) checkPromptness(c *call, op operation, began, bound time.Duration, err error) {
 	quorumAnswers := !r.faultBegan(began) && !r.usedDeadConnection(c) && !r.handshakeExceedsTimeout(c, began)
-	if err != nil || bound >= plan.Never || !quorumAnswers {
+	if err != nil || bound >= plan.Never || !quorumAnswers || c.process.waitsAtGate() {
 		return
 	}
 

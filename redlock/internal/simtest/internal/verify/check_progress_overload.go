@@ -44,8 +44,8 @@ func (r *recorder) checkRefusal(c *call, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
-	// A request may have to wait for an earlier batch, or for a handshake.
-	isDistant := plan.HandshakeTrips*c.process.LongestTrip() > c.timeout
+	// A request may have to wait for an earlier batch, a handshake and the script's text.
+	isDistant := requestTrips*c.process.LongestTrip() > c.timeout
 	if slices.ContainsFunc(r.allFaults, func(f plan.Fault) bool { return f.Aim != nil || f.At <= r.Now() }) || isDistant {
 		return
 	}

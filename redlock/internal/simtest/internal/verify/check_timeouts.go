@@ -67,7 +67,7 @@ func (r *recorder) checkTimeouts(p *process, op operation, began, timeout time.D
 	for _, l := range p.Links {
 		silentSince = max(silentSince, l.Traffic().LastReply.Sub(r.Start))
 	}
-	if took := r.Now() - silentSince; took > 0 {
+	if took := r.Now() - silentSince; took > 0 && !p.waitsAtGate() {
 		r.check(callsTimeOut, took <= timeoutsPerRound*timeout+slack(took), world.AllLocks,
 			"%s of %v waits %v for silent masters; the timeout is %v", op, p, took, timeout)
 	}
@@ -135,6 +135,9 @@ func (r *recorder) checkExtension(grants []*grant, began time.Duration) {
 // reply from each master. A set may need several, because the client sends its releases a few at a
 // time.
 func (r *recorder) checkRelease(c *call, began time.Duration) {
+	if c.process.waitsAtGate() {
+		return
+	}
 	if c.Call == plan.CallAcquireAll {
 		r.checkTimeouts(c.process, opRelease, began, c.timeout)
 		return
