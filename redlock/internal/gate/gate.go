@@ -10,7 +10,7 @@
 //  3. The limit gives way while the quorum is down. Otherwise each wave of callers would wait for the
 //     previous wave's timeouts before it learned of the outage.
 //
-// Releases finish the work that has begun, so they may exceed the limit by one batch, and go before all callers.
+// Releases finish the work that has begun, so they may exceed the limit a little, and go before all callers.
 // Extensions do not pass the gate, because a lease cannot wait in line. Package throttle limits them.
 package gate
 
@@ -217,7 +217,7 @@ func (g *Gate) hasRoom() bool {
 // hasRoomForRelease gives way after a single failed batch, so that a release takes at most two timeouts in an
 // outage. A false alarm does little harm, because the client repeats the releases that time out.
 func (g *Gate) hasRoomForRelease() bool {
-	return g.load(g.quorumHasFailed(1)) < g.limit.current+min(g.limit.current, firstLimit)
+	return g.load(g.quorumHasFailed(1)) < g.limit.forReleases()
 }
 
 func (g *Gate) releasesWait() bool { return g.releasing || len(g.releases) > 0 }

@@ -47,6 +47,9 @@ type limit struct {
 
 	// trip estimates how long a round takes without a backlog.
 	trip time.Duration
+
+	// tight is true if the last round that voted was not far from its timeout.
+	tight bool
 }
 
 func newLimit() limit {
@@ -54,6 +57,15 @@ func newLimit() limit {
 }
 
 func (l *limit) fix(rounds int) { l.current, l.least, l.most = rounds, rounds, rounds }
+
+// forReleases returns the limit for releases, which is higher by at most one batch. If rounds have little time to
+// spare, that batch could time out, so it is only an eighth higher.
+func (l *limit) forReleases() int {
+	if l.tight {
+		return l.current + l.current/8 + 1
+	}
+	return l.current + min(l.current, firstLimit)
+}
 
 // adjust counts a round's vote.
 func (l *limit) adjust(s Sample) {
@@ -65,6 +77,7 @@ func (l *limit) adjust(s Sample) {
 	if s.Answered && s.Allowed < l.trip {
 		return // no limit would have helped this caller
 	}
+	l.tight = s.isTight()
 	backlog := s.Allowed / 32
 	if l.current < firstLimit {
 		backlog = s.Allowed / 6
@@ -81,8 +94,10 @@ func (l *limit) adjust(s Sample) {
 // safeLoad returns the limit that a round within the target vouches for: twice its own load, or a quarter more
 // if it was not far from its timeout. After a slow period, any such round restores the first limit.
 func (s Sample) safeLoad() int {
-	if s.Took > s.Allowed/8 {
+	if s.isTight() {
 		return max(s.Load*5/4, firstLimit)
 	}
 	return max(s.Load*2, firstLimit)
 }
+
+func (s Sample) isTight() bool { return s.Took > s.Allowed/8 }

@@ -83,3 +83,16 @@ func TestLimitDoesNotGrowWithoutBeingTested(t *testing.T) {
 
 	assert.Equal(t, firstLimit, l.current)
 }
+
+// The masters answer one batch in each round trip. A burst on an idle client wastes the first, on a batch of one.
+func TestReleasesUpToTheirLimitAreAnsweredInTime(t *testing.T) {
+	const trip, allowed = 100 * ms, 500 * ms
+	l := newLimit()
+	for range firstLimit * 2 { // a round that overtakes the rest of two batches vouches for the highest limit
+		l.adjust(Sample{Took: trip, Allowed: allowed, Load: 2 * firstLimit, Answered: true})
+	}
+
+	batches := 1 + (l.forReleases()+firstLimit-1)/firstLimit
+
+	assert.Less(t, time.Duration(batches)*trip, allowed)
+}
