@@ -19,6 +19,7 @@ type disk interface {
 	Readlink(path string) (target string, err error)
 	RemoveAll(path string) error
 	Sync(*os.File) error
+	RemoteKind(folder string) string
 }
 
 // osDisk implements disk using package os.
@@ -28,6 +29,8 @@ func (osDisk) Mkdir(path string) error      { return os.Mkdir(path, 0o755) }
 func (osDisk) Rename(from, to string) error { return os.Rename(from, to) }
 func (osDisk) RemoveAll(path string) error  { return os.RemoveAll(path) }
 func (osDisk) Sync(file *os.File) error     { return file.Sync() }
+
+func (osDisk) RemoteKind(folder string) string { return remoteKind(folder) }
 
 func (osDisk) Symlink(target, path string) error    { return os.Symlink(target, path) }
 func (osDisk) Readlink(path string) (string, error) { return os.Readlink(path) }

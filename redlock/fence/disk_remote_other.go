@@ -1,0 +1,5 @@
+//go:build !linux
+
+package fence
+
+func remoteKind(string) string { return "" }
