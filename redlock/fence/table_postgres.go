@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -19,8 +18,9 @@ import (
 // has. No earlier holder can write after that, whatever becomes of the work. The tokens of Do's own
 // locks may be rolled back with the work, because nothing follows under those locks.
 type postgresProtocol struct {
-	table Table
-	life  time.Duration // within which one of the locks expires
+	table    Table
+	life     time.Duration // within which one of the locks expires
+	readOnly bool          // all locks are read locks, whose holders could overwrite each other
 
 	secondTry bool  // the first transaction has committed the tokens
 	id        int64 // of the guarded transaction
@@ -32,34 +32,29 @@ type postgresProtocol struct {
 const wasCommitted = "current_setting('transaction_isolation') <> 'serializable' AND EXISTS (SELECT FROM %s AS prior" +
 	" WHERE prior.name = t.name AND prior.token = t.token AND prior.holder IS NOT DISTINCT FROM t.holder)"
 
-// setTimeouts makes the server end this transaction if its client is gone for the time in the given
-// argument: between statements, during one, or while it is sent a large result. A shorter timeout of
-// the session wins, and so does any tcp_user_timeout, a setting that only servers on Linux have.
-const setTimeouts = "(SELECT concat(" +
-	"CASE WHEN CAST(current_setting('idle_in_transaction_session_timeout') AS INTERVAL) NOT BETWEEN '1ms' AND CAST(span AS INTERVAL)" +
-	" THEN set_config('idle_in_transaction_session_timeout', span, true) END, " +
-	"CASE WHEN CAST(current_setting('statement_timeout') AS INTERVAL) NOT BETWEEN '1ms' AND CAST(span AS INTERVAL)" +
-	" THEN set_config('statement_timeout', span, true) END, " +
-	"CASE WHEN current_setting('tcp_user_timeout', true) = '0' AND version() LIKE '%%linux%%'" +
-	" THEN set_config('tcp_user_timeout', span, true) END" +
-	") = '' FROM (SELECT CAST($%d AS TEXT) AS span) AS timeout)"
+// setReadOnly continues the last column of the guard's last statement. PostgreSQL checks that setting when a
+// statement begins, so the guard still stores its tokens.
+const setReadOnly = " || set_config('transaction_read_only', 'on', true)"
 
 // beforeWork adds its own columns to the guard's statement, so that they cost no round trip.
 func (p *postgresProtocol) beforeWork(ctx context.Context, tx transaction, wait rowWait) (ready bool, err error) {
-	timeout, isBounded := p.timeout(ctx)
-	ready = true
+	left := p.life
+	if deadline, ok := ctx.Deadline(); ok {
+		left = min(left, max(time.Until(deadline), 0))
+	}
+	ready, rowsLeft := true, len(wait.rows)
 	upsert := func(run query, table string, rows []lockRow) (stored []storedRow, err error) {
 		args := arguments(rows)
-		committed, timeouts := "true", "true"
+		committed := "true"
 		if !p.secondTry && slices.ContainsFunc(rows, func(row lockRow) bool { return !row.own }) {
 			committed = fmt.Sprintf(wasCommitted, table)
 		}
-		if isBounded {
-			args = append(args, timeout)
-			timeouts = fmt.Sprintf(setTimeouts, len(args))
+		settings, timeout := limitsColumn(left, len(args)+1)
+		if rowsLeft -= len(rows); rowsLeft == 0 && p.readOnly {
+			settings += setReadOnly
 		}
-		statement := postgresUpsert(table, len(rows)) + ", txid_current(), " + committed + ", " + timeouts
-		err = run(statement, args, func(scan func(...any) error) error {
+		statement := postgresUpsert(table, len(rows)) + ", txid_current(), " + committed + ", " + settings
+		err = run(statement, append(args, timeout), func(scan func(...any) error) error {
 			var row storedRow
 			var isCommitted bool
 			err := scan(&row.name, &row.token, &row.holder, &p.id, &isCommitted, new(any))
@@ -74,26 +69,17 @@ func (p *postgresProtocol) beforeWork(ctx context.Context, tx transaction, wait 
 	return ready, err
 }
 
-// timeout returns the time after which the transaction can no longer commit, as the value of a setting.
-// Without such a bound, the server cannot tell a paused holder from one with long work.
-func (p *postgresProtocol) timeout(ctx context.Context) (_ string, isBounded bool) {
-	const (
-		margin  = time.Second // lets a running process roll back, and keep its connection
-		longest = math.MaxInt32*time.Millisecond - margin
-	)
-	limit := p.life
-	if deadline, ok := ctx.Deadline(); ok {
-		limit = min(limit, max(time.Until(deadline), 0))
-	}
-	if limit > longest {
-		return "", false
-	}
-	return fmt.Sprint((limit + margin).Milliseconds(), "ms"), true
-}
+const readOnlyTransaction = "25006"
+
+var errReaderWrites = invalid("the transaction is read-only, because it has only read locks, whose holders share a token " +
+	"and could overwrite each other; acquire the lock without WithShared")
 
 // afterWork checks that the guarded transaction is still open and has not failed. It also does so
 // after an error, because work that has sent COMMIT cannot be rolled back.
 func (p *postgresProtocol) afterWork(ctx context.Context, tx transaction, workErr error) error {
+	if p.readOnly && sqlState(workErr) == readOnlyTransaction {
+		workErr = fmt.Errorf("%w; %w", workErr, errReaderWrites)
+	}
 	err := p.check(tx.query(ctx))
 	if err == nil {
 		return workErr

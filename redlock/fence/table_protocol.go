@@ -30,7 +30,7 @@ type protocol interface {
 func (t Table) transact(ctx context.Context, begin beginFunc, rows []lockRow, life time.Duration) (called bool, err error) {
 	c := call{table: t, begin: begin, rows: rows, protocol: &savepointProtocol{table: t}}
 	if t.dialect == &postgres {
-		c.protocol = &postgresProtocol{table: t, life: life}
+		c.protocol = &postgresProtocol{table: t, life: shortestLife(rows, life), readOnly: onlyReaders(ctx, rows)}
 	}
 	if called, err = c.try(ctx); !called && err == nil {
 		called, err = c.try(ctx)
@@ -53,9 +53,11 @@ type call struct {
 // try runs one transaction, and reports whether it has called the work.
 func (c *call) try(ctx context.Context) (called bool, err error) {
 	wait := beginRowWait(c.rows)
+	stopLog := wait.logIfBlocked(c.table, wait.beginCause)
 	tx, work, err := c.begin(ctx)
+	stopLog()
 	if err != nil {
-		return false, wait.explainBegin(ctx, err)
+		return false, afterWait(ctx, wait.began, err, wait.beginCause())
 	}
 	defer tx.rollback(ctx)
 	ready, err := c.protocol.beforeWork(ctx, tx, wait)

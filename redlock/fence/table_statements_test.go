@@ -384,12 +384,25 @@ func mysqlStepsAB(rowsOfB ...values) []step {
 	return []step{showCreateTable("t", definition), insertAB("t"), selectAB(rowsOfB...)}
 }
 
+const selectRows = firstStep + "SELECT name, /*T! IF(@@tidb_txn_mode = 'pessimistic' AND @@transaction_isolation = 'READ-COMMITTED'" +
+	" AND @@tx_isolation_one_shot IN ('', 'READ-COMMITTED'), */ token /*T! , -9223372036854775807) AS token */, holder FROM t"
+
+func TestGuardRefusesATransactionOnTiDBThatCouldMissACommit(t *testing.T) {
+	ctx := fence.WithLock(fence.WithLock(t.Context(), "a", 0, tokenA), "b", 0, tokenB)
+	guard := func(tx *sql.Tx) error { return fence.MySQLTable("t").Guard(ctx, tx) }
+
+	err := runScript(t, guard, mysqlStepsAB(values{"b", int64(-9223372036854775807), nil})...)
+
+	require.ErrorContains(t, err, "add transaction_isolation='READ-COMMITTED'&tidb_txn_mode='pessimistic' to the DSN")
+	assert.NotErrorIs(t, err, fence.ErrStale)
+}
+
 // rowByRow returns the script for a MySQL table with a nonstandard definition, in which the
 // guard must write and read each row separately.
 func rowByRow(nonstandard string) tableScript {
 	const (
-		insert   = "INSERT INTO t (name, token, holder, uses) VALUES (?, ?, ?, 1)" + keepLarger
-		readBack = "SELECT name, token, holder FROM t WHERE name = ? FOR UPDATE"
+		insert   = firstStep + "INSERT INTO t (name, token, holder, uses) VALUES (?, ?, ?, 1)" + keepLarger
+		readBack = selectRows + " WHERE name = ? FOR UPDATE"
 	)
 	return tableScript{table: fence.MySQLTable("t"), steps: func(rowsOfB ...values) []step {
 		return []step{
@@ -416,7 +429,7 @@ func definitionReplacing(part, with string) string { return strings.ReplaceAll(d
 // insertAB returns MySQL's upsert of both locks, whose names are in hex. Only MariaDB returns rows.
 func insertAB(table string, returned ...values) step {
 	return step{
-		statement: "INSERT INTO " + table + " (name, token, holder, uses) VALUES (UNHEX(?), ?, ?, 1), (UNHEX(?), ?, ?, 1)" +
+		statement: firstStep + "INSERT INTO " + table + " (name, token, holder, uses) VALUES (UNHEX(?), ?, ?, 1), (UNHEX(?), ?, ?, 1)" +
 			keepLarger + " /*M!100500 RETURNING name, token, holder */",
 		args: values{hexA, tokenA, nil, hexB, tokenB, nil},
 		rows: returned,
@@ -426,7 +439,7 @@ func insertAB(table string, returned ...values) step {
 // selectAB returns MySQL's read of both locks, which finds these rows for the lock "b".
 func selectAB(rowsOfB ...values) step {
 	return step{
-		statement: "SELECT name, token, holder FROM t FORCE INDEX (PRIMARY) WHERE name IN (UNHEX(?), UNHEX(?)) FOR UPDATE",
+		statement: selectRows + " FORCE INDEX (PRIMARY) WHERE name IN (UNHEX(?), UNHEX(?)) FOR UPDATE",
 		args:      values{hexA, hexB},
 		rows:      append(rowsOfB, rowA),
 	}

@@ -1,10 +1,12 @@
 package fence_test
 
 import (
+	"bytes"
 	"context"
 	"database/sql"
 	"database/sql/driver"
 	"errors"
+	"log/slog"
 	"strings"
 	"sync"
 	"testing"
@@ -15,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/fence"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
@@ -197,5 +200,43 @@ func TestRowGuardDoesNotBlameAPausedHolderForAFullPool(t *testing.T) {
 
 		require.ErrorContains(c, err, "all connections of the pool are in use")
 		assert.NotContains(c, err.Error(), "paused")
+	})
+}
+
+func TestGuardLogsOnceThatItHasWaitedForAWholeTTL(t *testing.T) {
+	var log bytes.Buffer
+	defer slog.SetDefault(slog.Default())
+	slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
+	waitFor := func(c waitCase, ctx context.Context, d time.Duration) (lines int) {
+		log.Reset()
+		ctx, cancel := context.WithTimeout(ctx, d)
+		defer cancel()
+		require.ErrorIs(c, fence.PostgresTable("t").Transact(ctx, c.db, func(context.Context, *sql.Tx) error { return nil }), context.DeadlineExceeded)
+		time.Sleep(time.Minute)
+		return strings.Count(log.String(), "a guard is still waiting for the database")
+	}
+	extended := func(c waitCase) context.Context {
+		l, err := c.locks.Acquire(c.Context(), "billing", redlock.WithTTL(5*time.Second), redlock.WithAutoExtend(time.Hour))
+		require.NoError(c, err)
+		return l.Context()
+	}
+
+	onOneRow(t, "for a row", func(c waitCase) {
+		ctx := extended(c)
+		c.row <- struct{}{}
+
+		assert.Zero(c, waitFor(c, ctx, 4*time.Second))
+		assert.Equal(c, 1, waitFor(c, ctx, time.Minute))
+		assert.Regexp(c, `name=billing .* waited=5s cause=".*paused`, log.String())
+		assert.Zero(c, waitFor(c, ctx, time.Minute), "under the same grant")
+	})
+	onOneRow(t, "for a connection", func(c waitCase) {
+		c.db.SetMaxOpenConns(1)
+		conn, err := c.db.Conn(c.Context())
+		require.NoError(c, err)
+		defer conn.Close()
+
+		assert.Equal(c, 1, waitFor(c, extended(c), time.Minute))
+		assert.Contains(c, log.String(), "the pool may be full")
 	})
 }

@@ -33,7 +33,10 @@ func mysqlServer(t *testing.T) (dsn, isolation string) {
 }
 
 // mariaDSN starts a server with an empty database, which listens only on a socket and ends with the test.
-func mariaDSN(t testing.TB) string {
+func mariaDSN(t testing.TB) string { return mariaWith(t) }
+
+// mariaWith is like mariaDSN, but passes further flags to the server.
+func mariaWith(t testing.TB, flags ...string) string {
 	program, err := exec.LookPath("mariadbd")
 	if err != nil {
 		program, err = exec.LookPath("/usr/sbin/mariadbd") // only root has that folder on PATH
@@ -52,6 +55,7 @@ func mariaDSN(t testing.TB) string {
 	cmd := exec.Command(program, "--no-defaults", "--datadir="+data, "--tmpdir="+dir,
 		"--socket="+socket, "--skip-networking", "--skip-grant-tables",
 		"--innodb-log-file-size=4M", "--innodb-flush-log-at-trx-commit=0")
+	cmd.Args = append(cmd.Args, flags...)
 	if os.Getuid() == 0 {
 		cmd.Args = append(cmd.Args, "--user=root") // it runs as root only on request
 	}
