@@ -45,7 +45,7 @@
 // # Mutants of scheduled jobs, overload and relays
 //
 // jobs.txt lists wrong variants of Every and Cron. Each names the test of package redlock that catches it,
-// which is usually a case of the property in every_property_test.go. overload.txt does the same for the
+// which is usually a case of the property in job_property_test.go. overload.txt does the same for the
 // gate, and relays.txt for relays, with the tests of redlock/internal/simtest:
 //
 //	go test -tags long -run 'Every(Job|Overload|Relay)Mutant' ./chaos/internal/mutants

@@ -23,7 +23,7 @@ import (
 var unusableInPlans = map[string]string{
 	"Connect":      "it dials real addresses, and then calls New and Start",
 	"ParseURL":     "only Connect needs it",
-	"Client.Every": "its marks outlast a plan, so ../every_property_test.go runs it under faults instead",
+	"Client.Every": "its marks outlast a plan, so ../job_property_test.go runs it under faults instead",
 	"Client.Cron":  "it shares its loop with Every",
 	"WithDrain":    "only Every and Cron use it",
 }

@@ -17,7 +17,7 @@ import (
 // period, so only one caller can acquire it while the period is current.
 //
 // A mark lives for so long that masters may restart empty in its time, and they vote again after one TTL. So
-// a caller that is late first reads the mark on all masters (see every_look.go), and one that has it is enough.
+// a caller that is late first reads the mark on all masters (see job_look.go), and one that has it is enough.
 
 // clockMargin is how far the masters' clocks may disagree or go back without repeating a period.
 const clockMargin = 10 * time.Minute

@@ -21,7 +21,7 @@ const (
 // A schedule is one call to [Client.Every] or [Client.Cron]. Only the caller's goroutine changes it.
 //
 // The callers of a job take turns under its lock, which keeps runs from overlapping. In its turn, a
-// caller settles the current period: it takes the period's mark (see every_mark.go), or finds that
+// caller settles the current period: it takes the period's mark (see job_mark.go), or finds that
 // another caller has. Only the mark keeps a period from running twice.
 type schedule struct {
 	client   *Client
