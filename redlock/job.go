@@ -16,14 +16,15 @@ import (
 // same name. For example, "30 2 * * mon-fri" means 02:30 on weekdays. It blocks until ctx is done or the
 // client is closed. Call it on every instance of a service, with the same expression and zone.
 //
-// The five fields are minute, hour, day of the month, month and weekday. Each is a list of *, N, N-M,
-// */STEP and N-M/STEP. Months and weekdays may have three-letter names in any case, and Sunday is 0 or 7.
-// Either the day of the month or the weekday must be *, and the date must occur in every year. Instead of
-// the fields, spec may be @hourly, @daily, @weekly, @monthly or @yearly. The zone must not be nil or
-// [time.Local], which can differ between instances.
+// The five fields are minute, hour, day of the month, month and weekday. Each is a list of *, N and N-M,
+// which may end in /STEP. Months and weekdays may have names, such as mon or Monday, and Sunday is 0 or 7.
+// L is the month's last day, mon#2 its second Monday, and friL or 5L its last Friday. Either the day of the
+// month or the weekday must be * or ?, and the date must occur in every year. Instead of the fields, spec may
+// be @hourly, @daily, @weekly, @monthly or @yearly. It can have at most 1,024 bytes. The zone must not be nil
+// or the machine's own, [time.Local], which can differ between instances.
 //
-// A time that daylight saving skips is due when the clocks jump. A time that occurs twice is due only the
-// first time, unless the job runs in every hour. The job receives its due time in zone.
+// A time that daylight saving skips is due when the clocks jump, and a time that occurs twice is due only the
+// first time. But a job that runs in every hour keeps its pace. The job receives its due time in zone.
 //
 // Each due time begins a period, which lasts until the next one. In all other respects, Cron is like
 // [Client.Every].

@@ -50,6 +50,13 @@ func TestCronIsDueAsACrontabLineWouldBe(t *testing.T) {
 		{"0 9 1 */3 *", friday, "Apr 1 09:00, Jul 1 09:00, Oct 1 09:00, Jan 1 09:00"},
 		{"0 9 * Feb mon", "2027-02-20", "Feb 22 09:00, Feb 7 09:00"},
 		{"59 23 31 dec *", friday, "Dec 31 23:59, Dec 31 23:59, Dec 31 23:59"}, // across a leap year
+		{"10/20 9/12 * * ?", friday, "Jan 8 09:10, Jan 8 09:30, Jan 8 09:50, Jan 8 21:10"},
+		{"0 9 ? * 5/1", friday, "Jan 8 09:00, Jan 9 09:00, Jan 15 09:00"},
+		{"0 9 * Sept,February Monday-Tues", friday, "Feb 1 09:00, Feb 2 09:00, Feb 8 09:00"},
+		{"0 9 15,L * *", "2028-01-20", "Jan 31 09:00, Feb 15 09:00, Feb 29 09:00"},
+		{"0 9 * * mon#2,7#1", friday, "Jan 11 09:00, Feb 7 09:00, Feb 8 09:00, Mar 7 09:00"},
+		{"0 9 * * 5L", friday, "Jan 29 09:00, Feb 26 09:00, Mar 26 09:00, Apr 30 09:00"},
+		{"0 9 * * SundayL,fri#5", friday, "Jan 29 09:00, Jan 31 09:00, Feb 28 09:00"},
 		{"@hourly", friday, "Jan 8 01:00, Jan 8 02:00"},
 		{" @Daily ", friday, "Jan 9 00:00, Jan 10 00:00"},
 		{"@midnight", friday, "Jan 9 00:00"},
@@ -61,7 +68,7 @@ func TestCronIsDueAsACrontabLineWouldBe(t *testing.T) {
 		// In Berlin, the clocks skip 02:00 to 02:59 on March 28, and repeat it on October 31.
 		{"30 2 * * *", "2027-03-27", "Mar 27 02:30, Mar 28 03:00, Mar 29 02:30"},
 		{"0,30 2,3 * * *", "2027-03-28", "Mar 28 03:00, Mar 28 03:30, Mar 29 02:00"},
-		{"30 * * * *", "2027-03-28", "Mar 28 00:30, Mar 28 01:30, Mar 28 03:00, Mar 28 03:30"},
+		{"30 * * * *", "2027-03-28", "Mar 28 00:30, Mar 28 01:30, Mar 28 03:30"},
 		{"30 2 * * *", "2027-10-31", "Oct 31 02:30, Nov 1 02:30"},
 		{"*/30 2 * * *", "2027-10-31", "Oct 31 02:00, Oct 31 02:30, Nov 1 02:00"},
 		{"30 * * * *", "2027-10-31", "Oct 31 00:30, Oct 31 01:30, Oct 31 02:30, Oct 31 02:30, Oct 31 03:30"},
@@ -130,11 +137,21 @@ func TestCronRefusesOtherExpressionsWithTheirCause(t *testing.T) {
 		"0 0 0 * *":             `day of the month "0"`,
 		"0 0 1 13 *":            `month "13"`,
 		"0 0 * * 8":             `weekday "8"`,
-		"0 0 * * monday":        "a name such as sun",
+		"0 0 * * mo":            "a name such as sun",
+		"0 0 * * mondays":       "a name such as sun",
 		"mon * * * *":           `minute "mon"`,
-		"0 0 L * *":             `day of the month "l"`,
-		"0 0 ? * mon":           `day of the month "?"`,
-		"0 0 * * 1#2":           `weekday "1#2"`,
+		"0 0 L-3 * *":           "L must stand alone",
+		"0 0 * * L":             "L must stand alone",
+		"0 L * * *":             "L must stand alone",
+		"0 0 L * fri":           "either of them",
+		"? 0 * * *":             "? must stand alone",
+		"0 0 15W * *":           "W, for the nearest weekday",
+		"0 0 LW * *":            "W, for the nearest weekday",
+		"H/15 * * * *":          "H and ~",
+		"0 0 * * 1#6":           "from 1 to 5",
+		"0 0 * * 1#0":           "from 1 to 5",
+		"0 0 * * 1-5#2":         "a single weekday",
+		"0 0 * jan mon#5":       "does not occur in every year",
 		"1, * * * *":            `minute ""`,
 		"+1 * * * *":            `minute "+1"`,
 		"-1 * * * *":            `minute "-1"`,
@@ -143,7 +160,6 @@ func TestCronRefusesOtherExpressionsWithTheirCause(t *testing.T) {
 		"0 0 * * fri-mon":       "runs backward",
 		"*/0 * * * *":           "step must be from 1 to 60",
 		"*/90 * * * *":          "counts only within this field",
-		"5/15 * * * *":          "as in 5-59/15",
 		"0 3 1-7 * mon":         "either of them",
 		"0 3 1-31 * mon":        "either of them",
 		"0 0 30 2 *":            "does not occur in every year",
@@ -161,6 +177,28 @@ func TestCronRefusesAZoneThatCanDifferBetweenInstances(t *testing.T) {
 
 		assert.ErrorContains(t, err, "time.LoadLocation")
 	}
+}
+
+func TestCronAcceptsAZoneThatTheServiceHasMadeLocal(t *testing.T) {
+	machine := time.Local
+	defer func() { time.Local = machine }()
+	lisbon, err := time.LoadLocation("Europe/Lisbon")
+	require.NoError(t, err)
+	for _, time.Local = range []*time.Location{time.UTC, lisbon} {
+		_, err := calendar.Cron("@daily", time.Local)
+		_, machineErr := calendar.Cron("@daily", machine)
+
+		assert.NoError(t, err)
+		assert.Error(t, machineErr)
+	}
+}
+
+func TestCronRefusesALongExpressionWithoutRepeatingIt(t *testing.T) {
+	_, fits := calendar.Cron("@daily"+strings.Repeat(" ", 1018), time.UTC)
+	_, tooLong := calendar.Cron("@daily"+strings.Repeat(" ", 1019), time.UTC)
+
+	assert.NoError(t, fits)
+	assert.EqualError(t, tooLong, "the cron expression is 1025 bytes long; the maximum is 1024")
 }
 
 func TestCronDescribesTwoSpellingsAlike(t *testing.T) {

@@ -13,6 +13,13 @@ const day = 24 * time.Hour
 type cron struct {
 	minutes, hours, days, months, weekdays set
 
+	// lastDay is true if the days include the month's last.
+	lastDay bool
+
+	// inWeek holds the weekdays that count only once a month. Its index is 0 for the month's last such day,
+	// and n for its nth.
+	inWeek [6]set
+
 	spec string
 	zone *time.Location
 }
@@ -53,15 +60,18 @@ func (c *cron) Last(t time.Time) time.Time {
 // isDue reports whether a period begins at t, which is a whole minute.
 func (c *cron) isDue(t time.Time) bool {
 	wall := c.wall(t)
+	// A job that runs in every hour neither gains a run nor loses one when the clocks change.
+	const everyHour = 1<<24 - 1
+	if c.hours == everyHour {
+		return c.matches(wall)
+	}
 	// If the clocks have just jumped forward, the times that they have skipped are due now.
 	for skipped := c.wall(t.Add(-time.Minute)).Add(time.Minute); skipped.Before(wall); skipped = skipped.Add(time.Minute) {
 		if c.matches(skipped) {
 			return true
 		}
 	}
-	// A job that runs in every hour must not pause for the hour that the clocks repeat.
-	const everyHour = 1<<24 - 1
-	return c.matches(wall) && (c.hours == everyHour || !c.isRepeated(t))
+	return c.matches(wall) && !c.isRepeated(t)
 }
 
 // isRepeated reports whether the clocks have shown t's wall time before, and have gone back since.
@@ -92,7 +102,11 @@ func (c *cron) matches(wall time.Time) bool {
 
 func (c *cron) matchesDate(wall time.Time) bool {
 	_, month, dayOfMonth := wall.Date()
-	return c.days.has(dayOfMonth) && c.months.has(int(month)) && c.weekdays.has(int(wall.Weekday()))
+	weekday := int(wall.Weekday())
+	isAmongLast := func(days time.Duration) bool { return wall.Add(days*day).Month() != month }
+	return c.months.has(int(month)) &&
+		(c.days.has(dayOfMonth) || c.lastDay && isAmongLast(1)) &&
+		(c.weekdays.has(weekday) || c.inWeek[(dayOfMonth+6)/7].has(weekday) || c.inWeek[0].has(weekday) && isAmongLast(7))
 }
 
 func (c *cron) wall(t time.Time) time.Time { return t.UTC().Add(c.offset(t)) }
