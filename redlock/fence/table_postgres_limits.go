@@ -17,7 +17,10 @@ import (
 //     result. But it cannot tell that holder from a slow one, so it must be as long as the transaction may last.
 //   - Keepalives end a lost machine's session after 30 s. A paused or slow process is safe from them, because its
 //     kernel answers.
-const longTransaction = time.Minute
+//
+// Up to longTransaction, the first costs a lost machine's successor at most 90 s more, and spares it a wait without
+// end behind a paused holder.
+const longTransaction = 2 * time.Minute
 
 // A length classifies a transaction by the time within which it can commit.
 type length uint8

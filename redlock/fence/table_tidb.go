@@ -5,7 +5,7 @@ import "errors"
 // At its default isolation level, TiDB takes a transaction's snapshot at BEGIN, before the guard has waited for
 // the previous holder. The work would then miss that holder's commit, and overwrite it. An optimistic transaction
 // does not wait at all, and ignores READ COMMITTED. So the guard reads refusedByTiDB in place of the token, unless
-// the transaction is certainly safe. Only TiDB executes a comment that starts with /*T!.
+// the session's settings are safe. Only TiDB executes a comment that starts with /*T!.
 //
 // A level that is set for one transaction cannot vouch for it, because TiDB keeps showing that level in the
 // session's later transactions. For the same reason, any other such level counts against the whole session.

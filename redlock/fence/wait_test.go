@@ -229,6 +229,11 @@ func TestGuardLogsOnceThatItHasWaitedForAWholeTTL(t *testing.T) {
 		assert.Equal(c, 1, waitFor(c, ctx, time.Minute))
 		assert.Regexp(c, `name=billing .* waited=5s cause=".*paused`, log.String())
 		assert.Zero(c, waitFor(c, ctx, time.Minute), "under the same grant")
+
+		<-c.row
+		require.NoError(c, lockTokens.Transact(ctx, c.db, func(context.Context, *sql.Tx) error { return nil }))
+		c.row <- struct{}{}
+		assert.Equal(c, 1, waitFor(c, ctx, time.Minute), "after a guard has got through")
 	})
 	onOneRow(t, "for a connection", func(c waitCase) {
 		c.db.SetMaxOpenConns(1)

@@ -27,8 +27,8 @@ func blockedOnMariaDB(t *testing.T, settings string, flags ...string) (_ tokenTa
 	return d, paused, next
 }
 
-// rowLockWaits returns one of InnoDB's counts of waits for a row.
-func (d tokenTable) rowLockWaits(name string) (n int) {
+// serverStatus returns one of the server's counters.
+func (d tokenTable) serverStatus(name string) (n int) {
 	require.NoError(d, d.db.QueryRowContext(d.ctx, `SHOW GLOBAL STATUS LIKE '`+name+`'`).Scan(new(string), &n))
 	return n
 }
@@ -54,7 +54,7 @@ func TestCanceledGuardStopsWaitingOnMariaDB(t *testing.T) {
 		cancel()
 
 		assert.ErrorIs(t, <-result, context.Canceled, name)
-		testenv.Eventually(t, name+" stops waiting", func() bool { return d.rowLockWaits("Innodb_row_lock_current_waits") == 0 })
+		testenv.Eventually(t, name+" stops waiting", func() bool { return d.serverStatus("Innodb_row_lock_current_waits") == 0 })
 	}
 }
 
@@ -68,7 +68,7 @@ func TestGuardWaitsForSeveralStepsOnMariaDB(t *testing.T) {
 			return tx.QueryRow(`SELECT total FROM invoice WHERE id = 1`).Scan(&total)
 		})
 	}()
-	testenv.Eventually(t, "the second step", func() bool { return d.rowLockWaits("Innodb_row_lock_waits") >= 2 })
+	testenv.Eventually(t, "the second step", func() bool { return d.serverStatus("Innodb_row_lock_waits") >= 2 })
 
 	require.NoError(t, paused.Commit())
 
@@ -96,7 +96,7 @@ func TestGuardWaitsAsLongAsTheSessionAllowsOnMariaDB(t *testing.T) {
 
 			assert.ErrorContains(t, err, "Error 1205")
 			assert.Greater(t, time.Since(began), 3500*time.Millisecond)
-			assert.Equal(t, tt.steps, d.rowLockWaits("Innodb_row_lock_waits"))
+			assert.Equal(t, tt.steps, d.serverStatus("Innodb_row_lock_waits"))
 		})
 	}
 }
@@ -108,10 +108,23 @@ func TestWaitingGuardBlocksNoOtherLockOnMariaDB(t *testing.T) {
 	both, _ := d.takeOver(next, "0")
 	result := make(chan error)
 	go func() { result <- d.guardAndCommit(both) }()
-	testenv.Eventually(t, "the second step", func() bool { return d.rowLockWaits("Innodb_row_lock_waits") >= 2 })
+	testenv.Eventually(t, "the second step", func() bool { return d.serverStatus("Innodb_row_lock_waits") >= 2 })
 
 	assert.NoError(t, d.guardAndCommit(withLocks(d.ctx, holderToken, "1")))
 
 	require.NoError(t, paused.Commit())
 	assert.NoError(t, <-result)
+}
+
+func TestGuardWaitsOnlyOnceForALockedTableOnMariaDB(t *testing.T) {
+	t.Parallel()
+	d := openTokenTable(t, setup{driver: "mysql", dsn: mariaDSN(t) + "?lock_wait_timeout=3"}, mysqlTokens)
+	backup := d.begin(readWrite)
+	mustExec(t, backup, `FLUSH TABLES WITH READ LOCK`)
+	defer mustExec(t, backup, `UNLOCK TABLES`)
+
+	err := d.guardAndCommit(withLocks(d.ctx, holderToken, "a"))
+
+	assert.ErrorContains(t, err, "Error 1205")
+	assert.Equal(t, 1, d.serverStatus("Com_stmt_execute"), "attempts")
 }

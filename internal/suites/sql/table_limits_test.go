@@ -58,8 +58,8 @@ func testChoosesTCPSettingsByLength(c postgresClient) {
 	c = c.reconnect(lax)
 
 	assert.Equal(c, "0 15 5 3 5s", c.tcpSettings(0))
-	assert.Equal(c, "61 7200 75 9 0", c.tcpSettings(time.Minute), "on the same connection")
-	assert.Equal(c, "0 15 5 3 5s", c.tcpSettings(2*time.Minute))
+	assert.Equal(c, "121 7200 75 9 0", c.tcpSettings(2*time.Minute), "on the same connection")
+	assert.Equal(c, "0 15 5 3 5s", c.tcpSettings(3*time.Minute))
 }
 
 func testWeakensNoTCPSetting(c postgresClient) {
@@ -76,11 +76,11 @@ func testWeakensNoTCPSetting(c postgresClient) {
 }
 
 func testFollowsTheLimitOfAJob(c postgresClient) {
-	idleTimeout := func(ctx context.Context) (shown string) {
+	idleTimeout := func(ctx context.Context) (seconds float64) {
 		assert.NoError(c, c.transact(ctx, func(_ context.Context, s session) error {
-			return s.scan(`SHOW idle_in_transaction_session_timeout`, &shown)
+			return s.scan(`SELECT setting::int / 1000.0 FROM pg_settings WHERE name = 'idle_in_transaction_session_timeout'`, &seconds)
 		}))
-		return shown
+		return seconds
 	}
 	var afterRun context.Context
 	running, stop := context.WithCancel(context.Background()) // a deadline would set a bound of its own
@@ -89,15 +89,18 @@ func testFollowsTheLimitOfAJob(c postgresClient) {
 	c.locks.Every(running, "job", time.Second, 0, func(ctx context.Context, _ time.Time) error {
 		stop()
 		afterRun = context.WithoutCancel(ctx)
-		assert.Equal(c, "361s", idleTimeout(ctx))
+		time.Sleep(100 * time.Millisecond)
+		bound := idleTimeout(ctx)
+		assert.Greater(c, bound, 61.0)
+		assert.Less(c, bound, 360.95, "the TTL, the rest of the limit, and a second")
 		assert.NoError(c, c.locks.Do(ctx, "job", func(ctx context.Context, _ *redlock.Lock) error {
-			assert.Equal(c, "0", idleTimeout(ctx), "with a handle that can extend the lock")
+			assert.Zero(c, idleTimeout(ctx), "with a handle that can extend the lock")
 			return nil
 		}, redlock.WithReentrant()))
 		return nil
 	}, redlock.WithTTL(time.Minute), redlock.WithAutoExtend(5*time.Minute), redlock.WithDrain(time.Hour))
 
-	assert.Equal(c, "0", idleTimeout(afterRun))
+	assert.Zero(c, idleTimeout(afterRun))
 }
 
 func testRefusesTheWriteOfAReader(c postgresClient) {
