@@ -12,6 +12,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/internal/keyspace"
 	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/quorum"
 )
@@ -166,24 +167,32 @@ type masterSample struct {
 	err  error
 }
 
+// sampleMaster does not count the marks of scheduled jobs toward its limits, because a job can have hundreds. One of
+// them stands for its job, whose own lock is rarely held.
 func sampleMaster(ctx context.Context, client redis.UniversalClient) masterSample {
-	var found []string
-	cursor := "0"
-	for range maxSamplePages {
+	const marksPerPage = 1000 / 3 // a mark has a counter, which lives twice as long
+	var locks []string
+	marks, markOfJob := 0, map[string]string{}
+	result := func(err error) masterSample {
+		return masterSample{slices.AppendSeq(locks[:min(len(locks), maxSample)], maps.Values(markOfJob)), err}
+	}
+	for pages, cursor := 0, "0"; pages < maxSamplePages+marks/marksPerPage && len(locks) <= maxSample; pages++ {
 		page, err := client.Eval(ctx, sampleScript, nil, cursor).StringSlice()
 		if len(page) == 0 {
-			return masterSample{found, cmp.Or(err, ErrCannotScan)}
+			return result(cmp.Or(err, ErrCannotScan))
 		}
-		cursor = page[0]
-		found = append(found, page[1:]...)
-		if len(found) > maxSample {
-			return masterSample{found[:maxSample], errSampleLimit}
+		for _, key := range page[1:] {
+			if job, isMark := keyspace.JobOfMark(key); !isMark {
+				locks = append(locks, key)
+			} else if marks++; len(markOfJob) < maxSample {
+				markOfJob[job] = key
+			}
 		}
-		if cursor == "0" {
-			return masterSample{found, nil}
+		if cursor = page[0]; cursor == "0" && len(locks) <= maxSample {
+			return result(nil)
 		}
 	}
-	return masterSample{found, errSampleLimit}
+	return result(errSampleLimit)
 }
 
 // silent returns an error for each master that is missing from the results of askEach.
