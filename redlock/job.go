@@ -2,6 +2,7 @@ package redlock
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
@@ -35,7 +36,7 @@ func (c *Client) Cron(ctx context.Context, name, spec string, zone *time.Locatio
 	return c.newSchedule("cron", name, periods, job).serve(ctx, err, opts)
 }
 
-// Every runs job at most once in each period, on one of the callers that use the same name. It
+// Every runs job in each period, on one of the callers that use the same name. It
 // blocks until ctx is done or the client is closed. Call it on every instance of a service, with the
 // same period and offset. For a time zone, weekdays or months, use [Client.Cron].
 //
@@ -51,7 +52,7 @@ func (c *Client) Cron(ctx context.Context, name, spec string, zone *time.Locatio
 // is extended until the job returns, so a long job delays the next run. To limit a run, pass
 // [WithAutoExtend] to Every itself; the client's limit does not apply.
 //
-// A run is never repeated, even if the job fails, panics or is interrupted, so retry inside the job.
+// Without [WithJobRetries], a period runs at most once, even if the job fails, panics or is interrupted.
 // Every reports each run to [Trace].Job, logs any failure to [slog.Default], and continues with the next
 // period. The command "redlock status" shows the last run. If the job calls [runtime.Goexit], as t.Fatal
 // does, Every releases the lock and the caller's goroutine exits.
@@ -59,8 +60,8 @@ func (c *Client) Cron(ctx context.Context, name, spec string, zone *time.Locatio
 // After an outage, a long job or a restart, the current period runs late and periods that have ended
 // are skipped and reported. A first deployment waits for the next period, because another scheduler may
 // have run the current one. So does a start after a whole period without a run, and the other callers
-// then skip the current period too. Between one period's job and the next period, Every sends nothing to
-// the masters.
+// then skip the current period too. After a change of the schedule, a due time within half a period of the
+// last run counts as that run. Between its runs and retries, Every sends nothing to the masters.
 //
 // The masters record each period in a mark: a lock such as "name@2027-01-05T03:00:00Z", which expires
 // after two periods and ten minutes. The name can therefore have at most 491 bytes. If no master that
@@ -104,8 +105,12 @@ func (s *schedule) serve(ctx context.Context, badCalendar error, opts []Option) 
 	}
 	// A drain must not hide the loss of a lock that ctx carries.
 	strict := s.settings.drain == 0 || len(lockctx.Locks(ctx)) > 0
-	contexts := s.client.core.jobs.Join(ctx, s.settings.clock, s.settings.drain, strict)
+	contexts := s.client.core.jobs.Join(ctx, s.name+"\n"+s.calendar.String(), s.settings.clock, s.settings.drain, strict)
 	defer contexts.Leave()
+	if contexts.IsTwin && contexts.Starting.Err() == nil {
+		s.report(slog.LevelError, "redlock: a client has two jobs with one name and schedule", time.Time{}, 0,
+			fmt.Errorf("%w: only one of them runs in each period; give each job its own name", ErrNotRun))
+	}
 	for {
 		err := s.takeTurn(contexts.Starting, contexts.Running)
 		switch {

@@ -17,8 +17,13 @@ import (
 type sight struct {
 	current, previous markState
 
-	// last is the job's record. It is zero if there is none, or if too few masters have answered.
-	last keyspace.Run
+	// runner is the caller that has the current period's mark, if that caller has retries.
+	runner string
+
+	// last is the job's record, or zero if there is none. hasRecord is false if the masters refuse to show it, and
+	// isOnQuorum is true if a quorum has it.
+	last                  keyspace.Run
+	hasRecord, isOnQuorum bool
 }
 
 // A markState is the most that any master knows about a period.
@@ -43,27 +48,54 @@ func markStateOf(reply transport.Reply) markState {
 	return markUnfinished
 }
 
-// look reads the job's record, and the marks of p and of the period before it. It fails only if it cannot
-// find out about that earlier period. Otherwise the attempt to take the mark decides, which needs a quorum
-// anyway.
-func (s *schedule) look(ctx context.Context, p period, previous time.Time) (seen sight, err error) {
-	read := func(key string) transport.Request { return transport.ValueRequest(key, key) }
-	requests := []transport.Request{read(keyspace.RecordKey(s.name)), read(keyspace.MarkName(s.name, p.due))}
-	if s.settled.Equal(previous) {
+// punctual is how soon after a period's beginning a caller must have asked for the job's lock to count as one
+// of the first. A caller that has lost the race asks again only after a longer pause.
+const punctual = 100 * time.Millisecond
+
+// glance is a quick look for the usual winner of p, which has settled the previous period and is punctual. A mark
+// would be too new to have been lost, so it reads only the record, and waits for no slow master. It reports whether
+// it has found that nothing is left to do but to take the mark.
+func (s *schedule) glance(ctx context.Context, l *Lock, p period) (seen sight, ok bool) {
+	if !s.settled.Equal(s.before(p.due)) || s.mastersTime(l.grant.claim.start).Sub(p.due) >= punctual {
+		return seen, false
+	}
+	var records []string
+	for _, replies := range s.ask(ctx, s.stallLimit(p), s.settings.need, readKey(keyspace.RecordKey(s.name))) {
+		if replies[0].Err == nil {
+			records = append(records, replies[0].Holder)
+		}
+	}
+	s.noteRecords(&seen, records)
+	isClosed := seen.last.Result != keyspace.Running && seen.last.RetryAt.IsZero()
+	return seen, seen.hasRecord && isClosed && !p.due.Before(s.dueAfter(seen.last, p))
+}
+
+func readKey(key string) transport.Request { return transport.ValueRequest(key, key) }
+
+// look reads the job's record, and the marks of p and of the period before it. It fails unless a quorum answers.
+func (s *schedule) look(ctx context.Context, p period) (seen sight, err error) {
+	requests := []transport.Request{readKey(keyspace.RecordKey(s.name)), readKey(keyspace.MarkName(s.name, p.due))}
+	if previous := s.before(p.due); s.settled.Equal(previous) {
 		seen.previous = markReleased
 	} else {
-		requests = append(requests, read(keyspace.MarkName(s.name, previous)))
+		requests = append(requests, readKey(keyspace.MarkName(s.name, previous)))
 	}
+	masters, need := s.client.core.Masters.Len(), s.settings.need
 
 	// The first try may be too short to open a connection.
 	for _, limit := range []time.Duration{s.stallLimit(p), s.settings.masterTimeout} {
 		var records []string
 		var failures []error
-		for master, replies := range s.ask(ctx, limit, requests...) {
+		for master, replies := range s.ask(ctx, limit, masters, requests...) {
 			record, current, earlier := replies[0], replies[1], replies[len(replies)-1]
 			seen.current = max(seen.current, markStateOf(current))
+			seen.runner = cmp.Or(seen.runner, keyspace.RunnerWithRetries(current.Holder))
 			// A master vouches for the previous period only if it has also answered about this one.
-			if err := cmp.Or(current.Err, earlier.Err); err != nil {
+			err := cmp.Or(current.Err, earlier.Err)
+			if !transport.IsAnswer(record.Err) { // a job whose user may not read the record still runs
+				err = cmp.Or(err, record.Err)
+			}
+			if err != nil {
 				failures = append(failures, &MasterError{Node: s.client.core.Masters.Name(master), Err: err})
 				continue
 			}
@@ -72,22 +104,26 @@ func (s *schedule) look(ctx context.Context, p period, previous time.Time) (seen
 				records = append(records, record.Holder)
 			}
 		}
-		answered := s.client.core.Masters.Len() - len(failures)
-		if answered >= s.settings.need {
-			if seen.last = keyspace.LastRun(records); seen.last.Due.Equal(previous) {
-				seen.previous = markReleased
-			}
+		answered := masters - len(failures)
+		if answered >= need {
+			s.noteRecords(&seen, records)
 			return seen, nil
 		}
 		err = &QuorumError{
-			Op: "status", Name: s.name, Need: s.settings.need, Won: answered, Unknown: len(failures),
+			Op: "status", Name: s.name, Need: need, Won: answered, Unknown: len(failures),
 			Errors: &multierror.Error{Errors: failures}, kind: ErrNoQuorum,
 		}
 	}
-	if seen.previous != markMissing || seen.current >= markSkipped {
-		return seen, nil
-	}
 	return seen, s.withKeyAdvice(err)
+}
+
+// noteRecords sets the fields of seen that describe the record, from the values that the masters have shown.
+func (s *schedule) noteRecords(seen *sight, values []string) {
+	seen.last, seen.hasRecord = s.recall(keyspace.LastRun(values)), len(values) >= s.settings.need
+	if seen.last.Retries > 0 {
+		isOlder := func(value string) bool { return keyspace.ParseRun(value).Compare(seen.last) < 0 }
+		seen.isOnQuorum = len(slices.DeleteFunc(values, isOlder)) >= s.settings.need
+	}
 }
 
 // withKeyAdvice names the job's other keys if err says that the Redis user may not use them.
@@ -105,15 +141,22 @@ func (s *schedule) stallLimit(p period) time.Duration {
 }
 
 // ask sends the requests to every master, and returns each master's replies in the same order. It waits for
-// all of them, but no longer than limit.
-func (s *schedule) ask(ctx context.Context, limit time.Duration, requests ...transport.Request) [][]transport.Reply {
+// all of them, but no longer than limit, or than until the awaited number of masters have replied without an error.
+func (s *schedule) ask(ctx context.Context, limit time.Duration, awaited int, requests ...transport.Request) [][]transport.Reply {
 	masters, each := s.client.core.Masters, len(requests)
 	requests = slices.Clone(requests) // the transport may still use those of an earlier call
 	for i := range requests {
 		requests[i].Timeout = s.settings.masterTimeout
 	}
-	replies := masters.Gather(ctx, limit, masters.Len()*each, func(i int, to transport.Receiver) {
-		masters.SendTo(i/each, &requests[i%each], to)
+	send := func(i int, to transport.Receiver) { masters.SendTo(i/each, &requests[i%each], to) }
+	replies := masters.GatherUntil(ctx, limit, masters.Len()*each, send, func(replies []transport.Reply) bool {
+		complete := 0
+		for own := range slices.Chunk(replies, each) {
+			if !slices.ContainsFunc(own, func(r transport.Reply) bool { return r.Err != nil }) {
+				complete++
+			}
+		}
+		return complete >= awaited
 	})
 	return slices.Collect(slices.Chunk(replies, each))
 }

@@ -60,12 +60,33 @@ func TestEveryRepeatsNoPeriodWhoseMarkOneMasterStillHas(t *testing.T) {
 		captureDefaultLog(t)
 		d, runs := newDistantMasters(t), 0
 		count := func(context.Context, time.Time) error { runs++; return nil }
+		d.refuseRecord()
 		d.serveHourly(70*time.Minute, count)
 
-		d.restartEmpty(0, 1, 2, 3)
+		for _, m := range d.masters[:4] {
+			m.Clear()
+		}
 		d.serveHourly(10*time.Minute, count)
 
 		assert.Equal(t, 1, runs)
+	})
+}
+
+// refuseRecord leaves the job only its marks, as for a Redis user that may not use the record's key.
+func (d *distantMasters) refuseRecord() {
+	d.fail(serverError("NOPERM no permissions to access a key"), func(r *transport.Request) bool { return r.Name == "job@last-run" })
+}
+
+func TestEveryRunsAPeriodLateByTheMarkOfThePreviousOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tt, d := hourlyTimetable(t), newDistantMasters(t)
+		d.refuseRecord()
+		d.serveHourly(70*time.Minute, tt.record)
+		time.Sleep(108*time.Minute + time.Second/2)
+
+		d.serveHourly(time.Minute, tt.record)
+
+		assert.Equal(t, "1h 2h+58m", tt.finish())
 	})
 }
 
@@ -137,6 +158,29 @@ func TestEveryRepeatsNoPeriodWhoseOnlyMarkWasNeverReleased(t *testing.T) {
 
 		assert.Equal(t, 1, runs)
 	})
+}
+
+// The masters crash after the run, and load snapshots from before it.
+func TestEveryRepeatsARunThatASnapshotLacksOnlyWithRetries(t *testing.T) {
+	for retries, wantReports := range []string{"1h skipped", "1h ok"} {
+		synctest.Test(t, func(t *testing.T) {
+			captureDefaultLog(t)
+			d := newDistantMasters(t)
+			d.serveHourly(30*time.Minute, idleJob)
+			snapshot := d.lastRun().Request("job", day)
+			d.serveHourly(40*time.Minute, idleJob)
+			d.restartEmpty(0, 1, 2, 3, 4)
+			for _, link := range d.links {
+				link.(*fake.Link).Run(new(snapshot))
+			}
+			reports, trace := traceJobs()
+			reports.start = time.Now().Truncate(day)
+
+			d.process().serve(10*time.Minute, idleJob, trace, redlock.WithJobRetries(retries))
+
+			assert.Equal(t, wantReports, reports.String())
+		})
+	}
 }
 
 // The new instance cannot tell this from a first deployment, so the one that has waited must report it.
@@ -211,7 +255,7 @@ func TestEveryContinuesAfterTheMastersClocksAreCorrected(t *testing.T) {
 	})
 }
 
-func TestEveryRunsAPeriodAgainAfterItsMarkIsRevoked(t *testing.T) {
+func TestEveryRepeatsNoPeriodWhoseMarkIsRevoked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tt := hourlyTimetable(t)
 		tt.call(0, 70*time.Minute)
@@ -222,7 +266,7 @@ func TestEveryRunsAPeriodAgainAfterItsMarkIsRevoked(t *testing.T) {
 		})
 		tt.call(80*time.Minute, 90*time.Minute)
 
-		assert.Equal(t, "1h 1h+20m", tt.finish())
+		assert.Equal(t, "1h", tt.finish())
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"time"
@@ -22,59 +23,76 @@ import (
 // clockMargin is how far the masters' clocks may disagree or go back without repeating a period.
 const clockMargin = 10 * time.Minute
 
-// punctual is how soon after a period's beginning a caller must have asked for the job's lock to count as one
-// of the first. A caller that has lost the race asks again only after a longer pause.
-const punctual = 100 * time.Millisecond
-
 var errPeriodEnded = errors.New("the period ended before its job could start")
 
-// settle takes the period's mark or finds that another caller has. It returns the released mark if the holder
-// of l must run the job. After an error, the period may still be open.
-func (s *schedule) settle(ctx context.Context, l *Lock, p period) (mark *Lock, err error) {
-	previous := s.before(p.due)
-	if s.settled.Equal(previous) && s.mastersTime(l.grant.claim.start).Sub(p.due) < punctual {
-		// The usual winner needs no look: a mark would be too new to have been lost, and this caller has
-		// already seen how the previous run ended.
-		if mark, err = s.takeMark(ctx, l, p, s.settings.owner); mark != nil || err != nil {
-			return mark, err
-		}
+// settle takes the period's mark, or finds that the period must not have a first run. It returns the released mark if
+// the holder of l must run the job. After an error, the period may still be open.
+func (s *schedule) settle(ctx context.Context, l *Lock, p period, seen *sight) (mark *Lock, err error) {
+	next, wasWaiting := s.dueAfter(seen.last, p), s.waitingSince().Before(p.due)
+	if next.Equal(p.due) {
+		seen.previous = markReleased
 	}
-	seen, err := s.look(ctx, p, previous)
-	if err != nil {
-		return nil, err
-	}
-	s.reportAbandoned(ctx, l, p, &seen.last)
-	wasWaiting := s.waitingSince().Before(p.due)
-	// An operator reruns a period by revoking its mark and starting a new caller, which must ignore the record.
-	mayBeRerun := seen.current == markMissing && !wasWaiting
-	if seen.current >= markSkipped || seen.last.Due.Equal(p.due) && !mayBeRerun {
-		if wasWaiting { // a later caller may just bring the job's new schedule
-			s.reportLostPeriod(p, seen)
+	switch {
+	case seen.current >= markSkipped || p.due.Before(next):
+		s.presumeRun(ctx, l, p, seen, nil)
+		if wasWaiting {
+			s.reportLostPeriod(p, *seen)
+		} else { // a later caller may just bring the job's new schedule
+			s.announce(ctx, l, p, seen)
 		}
 		return nil, nil
+	case !wasWaiting && seen.previous == markMissing && seen.runner == "":
+		return nil, s.skipFirst(ctx, l, p, seen)
+	case !wasWaiting && seen.current == markMissing && s.settings.jobRetries == 0 && s.mayHaveLostMark(p):
+		// This leaves no mark, because a caller that has waited through the restart may still run p.
+		s.report(slog.LevelError, logSkippedByNew, p.due, 0,
+			fmt.Errorf("%w: the masters have restarted without an append-only file, and may have lost a run", ErrNotRun))
+		return nil, nil
 	}
-	if seen.previous == markMissing && !wasWaiting {
-		return nil, s.skipFirst(ctx, l, p, seen.last)
-	}
-	if mark, err = s.takeMark(ctx, l, p, s.settings.owner); mark != nil && seen.previous < markSkipped {
+
+	switch mark, err = s.takeMark(ctx, l, p, s.runner(*seen)); {
+	case errors.Is(err, ErrHeld):
+		return nil, s.presumeRun(ctx, l, p, seen, err)
+	case mark == nil:
+	case seen.previous < markSkipped:
+		previous := s.before(p.due)
 		slog.Warn("redlock: no instance took a job's previous period", "name", s.name, "due", previous)
 		s.traceSkipped(seen.last, previous)
+	case !wasWaiting && seen.last.HasRun() && seen.last.Schedule != s.calendar.String():
+		slog.Warn("redlock: a job's new schedule starts a run at once", "name", s.name, "due", p.due, "last_due", seen.last.Due)
 	}
 	return mark, err
 }
 
+// runner returns the owner of a mark that this caller takes for a run.
+func (s *schedule) runner(seen sight) string {
+	if s.retriesFor(seen) > 0 {
+		return keyspace.OwnerWithRetries(s.settings.owner)
+	}
+	return s.settings.owner
+}
+
+// mayHaveLostMark reports whether a quorum has started within p, and so may have loaded snapshots from before its run.
+func (s *schedule) mayHaveLostMark(p period) bool {
+	now, restarted := s.settings.clock.Now(), 0
+	began := now.Boot - s.mastersTime(now).Sub(p.due)
+	for master := range s.client.core.Masters.Len() {
+		if s.client.core.voters.History.StartedWithoutFile(master, began) {
+			restarted++
+		}
+	}
+	return restarted >= s.settings.need
+}
+
 // skipFirst takes a period's mark without a run, because another scheduler may have run that period. The mark
 // makes even a caller that starts during the next period run that one.
-func (s *schedule) skipFirst(ctx context.Context, l *Lock, p period, last keyspace.Run) error {
+func (s *schedule) skipFirst(ctx context.Context, l *Lock, p period, seen *sight) error {
 	if mark, err := s.takeMark(ctx, l, p, keyspace.SkippedOwner); mark == nil {
 		return err
 	}
 	slog.Warn("redlock: a job has no mark of its previous period, and starts with the next", "name", s.name, "due", p.end)
-	s.traceSkipped(last, p.due)
-	if own := s.calendar.String(); last.Result != "" && last.Schedule != own { // or the job would look overdue
-		last.Schedule, last.NextDue = own, p.end
-		s.ask(ctx, s.stallLimit(p), s.record(p, last))
-	}
+	s.traceSkipped(seen.last, p.due)
+	s.announce(ctx, l, p, seen)
 	return nil
 }
 
@@ -134,8 +152,12 @@ func (s *schedule) asMark(p period, owner string) Option {
 
 // restoreMark returns the request that puts a released mark on the masters that lack it, after a run of the
 // given length. During a long run, all of them may have restarted in turn, and a caller that has only waited
-// for the job's lock would then repeat the period. It returns nil after a short run, or if the hold is over.
+// for the job's lock would then repeat the period. It returns nil after a short run, if the hold is over, or
+// for a retry, whose mark is nil.
 func restoreMark(mark *Lock, took time.Duration) []transport.Request {
+	if mark == nil {
+		return nil
+	}
 	c := mark.grant.claim
 	left := lease.KeepUntil(c.start.Boot+c.settings.minHold, c.core.Clock.Now())
 	if left == 0 || took < time.Second {

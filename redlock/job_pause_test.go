@@ -51,9 +51,9 @@ func TestEveryRunsAPeriodWhoseLockIsReleasedShortlyBeforeItsEnd(t *testing.T) {
 	})
 }
 
-// The three rounds acquire the job's lock, acquire the mark, and extend it to its hold. A pause in any further
-// round would come after the last check of the lock and the period.
-func TestEveryStartsAPunctualRunAfterThreeRoundTrips(t *testing.T) {
+// The four rounds acquire the job's lock, read its record, acquire the mark, and extend it to its hold. A pause in any
+// further round would come after the last check of the lock and the period.
+func TestEveryStartsAPunctualRunAfterFourRoundTrips(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		captureDefaultLog(t)
 		var asked time.Time
@@ -71,6 +71,6 @@ func TestEveryStartsAPunctualRunAfterThreeRoundTrips(t *testing.T) {
 		})
 
 		require.ErrorIs(t, err, context.DeadlineExceeded)
-		assert.Equal(t, []time.Duration{3 * 2 * time.Millisecond}, delays)
+		assert.Equal(t, []time.Duration{4 * 2 * time.Millisecond}, delays)
 	})
 }

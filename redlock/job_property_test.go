@@ -33,6 +33,9 @@ type fleetFaults struct {
 	pauses   bool // instances stop for up to 30 minutes, with or without their clocks
 	rolling  bool // the masters restart empty one after another, with the manual's pause between them
 
+	// retries gives the job fleetRetries. It then fails more often, and sometimes crashes its instance.
+	retries bool
+
 	// cron replaces Every by a calendar with periods of 2 and 4 minutes, in the night in which its zone's
 	// clocks go back.
 	cron bool
@@ -85,13 +88,45 @@ func TestEveryRepeatsNoneOf500PeriodsWithSkewAndPauses(t *testing.T) {
 	assert.Less(t, len(got.missed), 125, "most periods must run, or there is nothing to repeat")
 }
 
-const fleetPeriod = 2 * time.Minute
+func TestEveryFinishesOrReportsEachPeriodWithRetries(t *testing.T) {
+	for name, faults := range map[string]fleetFaults{
+		"crashes": {},
+		"skew":    {skew: true},
+		"outages": {outages: true},
+		"deploys": {restarts: true, cron: true},
+		"rolling": {rolling: true},
+		"all":     {skew: true, outages: true, restarts: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			captureDefaultLog(t)
+			faults.retries = true
+			for seed := range uint64(4) {
+				got := runFleet(t, seed, 30, faults)
+
+				assert.Empty(t, got.early, "runs that began before their period, or outside the calendar, seed %d", seed)
+				assert.Empty(t, got.repeated, "periods with too many runs, seed %d", seed)
+				assert.Greater(t, got.crashes, 1, "seed %d", seed)
+				assert.LessOrEqual(t, len(got.unfinished), 3, "periods with a retry left, but no success, seed %d", seed)
+				assert.Empty(t, got.unreported, "periods with neither a success nor a last failure, seed %d", seed)
+				if losesSuccess := faults.outages && faults.restarts; !losesSuccess {
+					assert.Empty(t, got.afterSuccess, "runs after a success, seed %d", seed)
+				}
+			}
+		})
+	}
+}
+
+const (
+	fleetPeriod  = 2 * time.Minute
+	fleetRetries = 2
+)
 
 // A fleetResult lists periods by their number.
 type fleetResult struct {
-	repeated, missed, early             []int
-	interrupted, unmarked, falseReports []int
-	pauses                              int
+	repeated, missed, early              []int
+	interrupted, unmarked, falseReports  []int
+	afterSuccess, unfinished, unreported []int
+	pauses, crashes                      int
 }
 
 // A fleet runs one job in a synctest bubble, whose time is the true time.
@@ -105,6 +140,7 @@ type fleet struct {
 	mu                      sync.Mutex // guards the masters and the fields below
 	random                  *rand.Rand
 	runs                    map[int]int
+	succeeded, failed       map[int]bool // by the reports of Trace.Job; failed means for the last time
 	silentUntil, shardUntil time.Time
 	result                  fleetResult
 }
@@ -115,7 +151,7 @@ func runFleet(t *testing.T, seed uint64, periods int, faults fleetFaults) (resul
 	require.NoError(t, err)
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(time.Date(2027, time.October, 31, 0, 30, 0, 0, time.UTC))) // Berlin's clocks go back at 01:00
-		f := &fleet{fleetFaults: faults, t: t, start: time.Now(), zone: berlin, runs: map[int]int{}}
+		f := &fleet{fleetFaults: faults, t: t, start: time.Now(), zone: berlin, runs: map[int]int{}, succeeded: map[int]bool{}, failed: map[int]bool{}}
 		f.random = rand.New(rand.NewPCG(seed, 0))
 		for i := range 5 {
 			var wrongBy time.Duration
@@ -147,6 +183,15 @@ func runFleet(t *testing.T, seed uint64, periods int, faults fleetFaults) (resul
 			if f.isDue(period) && f.runs[period] == 0 {
 				result.missed = append(result.missed, period)
 			}
+			if !f.isDue(period) || f.succeeded[period] || period >= periods-1 { // the next period reports a missed retry
+				continue
+			}
+			if f.runs[period] <= fleetRetries {
+				result.unfinished = append(result.unfinished, period)
+			}
+			if !f.failed[period] {
+				result.unreported = append(result.unreported, period)
+			}
 		}
 	})
 	return result
@@ -176,6 +221,9 @@ func (f *fleet) noteReport(name string, due time.Time, _ time.Duration, err erro
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	period, mark := f.periodOf(due), keyspace.MarkName(name, due)
+	_, willBeRetried := err.(interface{ WillBeRetried() })
+	f.succeeded[period] = f.succeeded[period] || err == nil
+	f.failed[period] = f.failed[period] || err != nil && !willBeRetried
 	hasMark := func(m *fake.Master) bool { return m.Run(new(transport.ValueRequest(mark, mark))).Holder != "" }
 	switch {
 	case err == nil && !slices.ContainsFunc(f.masters, hasMark):
@@ -221,19 +269,33 @@ type instance struct {
 	*fleet
 	*clock.Skewed
 	resumes time.Time // guarded by fleet.mu
+
+	// crash ends the instance's current process, whose requests and reports are lost from then on.
+	crash func()
 }
 
 // serve runs the job until ctx is done, with a new client after each restart.
 func (in *instance) serve(ctx context.Context) {
-	var links []transport.Master
-	for _, m := range in.masters {
-		run := func(r *transport.Request) transport.Reply { return in.reply(m, r) }
-		links = append(links, &fake.Link{Master: m, Clock: in, Route: in.route, Run: run})
-	}
 	time.Sleep(time.Second + in.upTo(fleetPeriod/4))
 	for ctx.Err() == nil {
-		client, err := inject.NewOver(links, redlock.WithClock(in), inject.WithRandom(in),
-			redlock.WithDrain(longestJob+time.Second), redlock.WithTrace(&redlock.Trace{Job: in.noteReport}),
+		alive, crash := context.WithCancel(context.Background())
+		in.crash = crash
+		var links []transport.Master
+		for _, m := range in.masters {
+			links = append(links, &fake.Link{Master: m, Clock: in, Route: in.route, Run: func(r *transport.Request) transport.Reply {
+				if alive.Err() != nil {
+					return transport.Reply{Err: errRequestLost}
+				}
+				return in.reply(m, r)
+			}})
+		}
+		report := func(name string, due time.Time, took time.Duration, err error) {
+			if alive.Err() == nil {
+				in.noteReport(name, due, took, err)
+			}
+		}
+		client, err := inject.NewOver(links, redlock.WithClock(in), inject.WithRandom(in), redlock.WithJobRetries(in.allowedRetries()),
+			redlock.WithDrain(longestJob+time.Second), redlock.WithTrace(&redlock.Trace{Job: report}),
 			redlock.WithRetry(time.Second, 4*time.Second)) // links cannot wake a waiter, so it polls
 		if !assert.NoError(in.t, err) {
 			return
@@ -242,23 +304,28 @@ func (in *instance) serve(ctx context.Context) {
 		if in.restarts {
 			uptime = in.upTo(3 * fleetPeriod)
 		}
-		in.runUntilShutdown(ctx, client, uptime)
+		in.runUntilShutdown(ctx, alive, client, uptime)
 	}
 }
 
-// runUntilShutdown makes one call, which ends after uptime or with ctx, and then closes the client.
-func (in *instance) runUntilShutdown(ctx context.Context, client *redlock.Client, uptime time.Duration) {
+// runUntilShutdown makes one call, which ends after uptime, with ctx or with alive, and then closes the client.
+func (in *instance) runUntilShutdown(ctx, alive context.Context, client *redlock.Client, uptime time.Duration) {
 	running, stop := context.WithTimeout(ctx, uptime)
 	defer stop()
+	context.AfterFunc(alive, stop)
 	want, calling := context.DeadlineExceeded, running
 	if in.restarts && in.oneIn(2) {
 		want, calling = redlock.ErrClosed, context.WithoutCancel(ctx)
 		context.AfterFunc(running, func() { assert.NoError(in.t, client.Close()) })
 	}
+	var err error
 	if in.cron {
-		assert.ErrorIs(in.t, client.Cron(calling, "job", unevenSpec, in.zone, in.job), want)
+		err = client.Cron(calling, "job", unevenSpec, in.zone, in.job)
 	} else {
-		assert.ErrorIs(in.t, client.Every(calling, "job", fleetPeriod, 0, in.job), want)
+		err = client.Every(calling, "job", fleetPeriod, 0, in.job)
+	}
+	if alive.Err() == nil {
+		assert.ErrorIs(in.t, err, want)
 	}
 	assert.NoError(in.t, client.Close())
 }
@@ -269,8 +336,11 @@ const longestJob = 90 * time.Second
 func (in *instance) job(ctx context.Context, due time.Time) error {
 	period := in.periodOf(due)
 	in.mu.Lock()
-	if in.runs[period]++; in.runs[period] > 1 {
+	if in.runs[period]++; in.runs[period] > 1+in.allowedRetries() {
 		in.result.repeated = append(in.result.repeated, period)
+	}
+	if in.succeeded[period] {
+		in.result.afterSuccess = append(in.result.afterSuccess, period)
 	}
 	if time.Now().Before(due) || !in.isDue(period) {
 		in.result.early = append(in.result.early, period)
@@ -281,11 +351,14 @@ func (in *instance) job(ctx context.Context, due time.Time) error {
 		in.Step(in.upTo(80*time.Second) - 40*time.Second)
 	}
 	in.mayPause(20)
+	if in.retries && in.oneIn(2) {
+		return in.failOrCrash(ctx)
+	}
 	length := time.Second
 	if in.oneIn(8) {
 		length = 25 * time.Second // longer than the TTL
 	}
-	if length = in.upTo(length); in.rolling && in.oneIn(3) {
+	if length = in.upTo(length); in.rolling && !in.retries && in.oneIn(3) {
 		length = longestJob
 	}
 	if err := in.Sleep(ctx, length); err != nil {
@@ -298,6 +371,27 @@ func (in *instance) job(ctx context.Context, due time.Time) error {
 		return errors.New("the job has failed")
 	}
 	return nil
+}
+
+func (f *fleet) allowedRetries() int {
+	if f.retries {
+		return fleetRetries
+	}
+	return 0
+}
+
+// failOrCrash ends a run with an error or a crash, either at once or within a second.
+func (in *instance) failOrCrash(ctx context.Context) error {
+	if in.oneIn(2) {
+		in.Sleep(ctx, in.upTo(time.Second))
+	}
+	if in.oneIn(2) {
+		in.crash()
+		in.mu.Lock()
+		defer in.mu.Unlock()
+		in.result.crashes++
+	}
+	return errCaller
 }
 
 // route delays a batch, and sometimes begins a pause or an outage.

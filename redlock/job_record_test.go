@@ -67,14 +67,17 @@ func TestEveryRecordsARunThatHasLostItsLockAsAbandoned(t *testing.T) {
 	})
 }
 
-func TestEveryRecordsNoRunForThePeriodThatAFirstDeploymentSkips(t *testing.T) {
+func TestEveryRecordsItsScheduleBeforeItsFirstRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		captureDefaultLog(t)
 		d := newDistantMasters(t)
 
 		d.serveHourly(30*time.Minute, idleJob)
 
-		assert.Empty(t, d.record())
+		last := d.lastRun()
+		assert.False(t, last.HasRun())
+		assert.Equal(t, "every 1h0m0s with offset 0s", last.Schedule)
+		assert.Equal(t, "Jan 1 01:00", last.NextDue.Format("Jan 2 15:04"))
 	})
 }
 

@@ -12,20 +12,17 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/keyspace"
-	"github.com/quorumlock/quorumlock/internal/transport"
 )
 
-const logJobFailed = "redlock: a periodic job failed"
+const logSkippedByNew = "redlock: a new instance has skipped a job's period"
 
 // run calls the job for period p under l, and records and reports its result. The job is canceled when
-// running is done.
-func (s *schedule) run(running context.Context, l, mark *Lock, p period) {
+// running is done. run is its record, which a retry has already stored. A retry has no mark.
+func (s *schedule) run(running context.Context, l, mark *Lock, p period, run keyspace.Run) {
 	start := s.settings.clock.Now()
-	run := keyspace.Run{
-		Result: keyspace.Running, Owner: s.settings.owner, Token: l.Token(), Schedule: s.calendar.String(),
-		Due: p.due, NextDue: p.end, Started: s.mastersTime(start),
+	if mark != nil {
+		s.client.core.Post(new(s.recordRequest(p, run))) // nothing may block between the last check and the job's start
 	}
-	s.client.core.Post(new(s.record(p, run))) // nothing may block between the last check and the job's start
 	ctx, cancel := l.Bind(running)
 	defer cancel()
 	stopWatching := s.watchRun(ctx, l, p, start)
@@ -45,31 +42,16 @@ func (s *schedule) run(running context.Context, l, mark *Lock, p period) {
 		run.Result, run.TookMS = keyspace.Succeeded, took.Milliseconds()
 		if err != nil {
 			run.Result = keyspace.Failed
+			err = s.planRetry(&run, err)
 		}
-		// The next holder of the lock must find both.
-		writes := append([]transport.Request{s.record(p, run)}, restoreMark(mark, took)...)
-		s.warnIfRefused(p, s.ask(context.WithoutCancel(ctx), s.stallLimit(p), writes...))
-		s.report(slog.LevelError, logJobFailed, p.due, took, err)
+		s.nextTurn = run.RetryAt
+		// The next holder of the lock must find both the record and the mark.
+		if s.store(context.WithoutCancel(ctx), p, run, restoreMark(mark, took)...) != nil && run.Retries > 0 {
+			s.nextTurn = s.now() // to write the record back
+		}
+		s.reportResult(run, p.due.Location(), took, err)
 	}()
 	err = withoutOutcome(s.job(ctx, p.due))
-}
-
-// record returns the request that stores the job's record, in period p. Operators read it, and so does the next
-// holder of the job's lock.
-func (s *schedule) record(p period, run keyspace.Run) transport.Request {
-	const afterMark = 7 * 24 * time.Hour
-	r := run.Request(s.name, s.markLife(p)+afterMark)
-	r.Timeout = s.settings.masterTimeout
-	return r
-}
-
-// warnIfRefused takes each master's replies, of which the first is for a record, and warns if none has stored
-// it, and one has answered with an error. Unlike an outage, nothing else would show it.
-func (s *schedule) warnIfRefused(p period, replies [][]transport.Reply) {
-	stored := slices.ContainsFunc(replies, func(r []transport.Reply) bool { return r[0].Err == nil })
-	if i := slices.IndexFunc(replies, func(r []transport.Reply) bool { return transport.IsAnswer(r[0].Err) }); i >= 0 && !stored {
-		s.warn("redlock: cannot record a job's run", p.due, s.withKeyAdvice(replies[i][0].Err))
-	}
 }
 
 // watchRun reports a run that may hang, until stop is called. Such a run never fails, and keeps every other
@@ -109,28 +91,16 @@ func (e hungError) Error() string {
 
 func (hungError) Unwrap() error { return ErrHeld }
 
-// reportAbandoned reports the last run if an earlier holder of the job's lock has left it without a result.
-// The holder of l records that, so that no other caller reports it again.
-func (s *schedule) reportAbandoned(ctx context.Context, l *Lock, p period, last *keyspace.Run) {
-	if last.Result != keyspace.Running || last.Token >= l.Token() {
-		return
-	}
-	last.Result = keyspace.Abandoned
-	s.ask(ctx, s.stallLimit(p), s.record(p, *last))
-	s.report(slog.LevelError, logJobFailed, last.Due.In(p.due.Location()), 0,
-		fmt.Errorf("%w: %s has recorded no result, so it has died, hangs, or cannot reach the masters", ErrExpired, last.Owner))
-}
-
 // reportLostPeriod is for a caller that has waited for p, and finds it taken. It reports if its job has not
 // run in that period, and no other caller can have said so.
 func (s *schedule) reportLostPeriod(p period, seen sight) {
 	switch last, own := seen.last, s.calendar.String(); {
-	case last.Due.Equal(p.due) && last.Schedule != own:
+	case last.Schedule != own && p.due.Before(s.dueAfter(last, p)):
 		s.report(slog.LevelError, "redlock: another schedule has taken a job's period", p.due, 0,
 			fmt.Errorf("%w: %s has the schedule %q, and this call has %q; give each job its own name",
 				ErrNotRun, last.Owner, last.Schedule, own))
-	case seen.current == markSkipped && last.Result == "":
-		s.report(slog.LevelError, "redlock: a new instance has skipped a job's period", p.due, 0,
+	case seen.current == markSkipped && !last.HasRun():
+		s.report(slog.LevelError, logSkippedByNew, p.due, 0,
 			fmt.Errorf("%w: the masters knew of no earlier period, as after data loss", ErrNotRun))
 	}
 }

@@ -288,7 +288,7 @@ func TestEveryGivesTheJobOnlyItsLock(t *testing.T) {
 func TestEveryLogsAFailedRunAndContinues(t *testing.T) {
 	for want, job := range map[string]func(context.Context, *timetable) error{
 		errCaller.Error(): func(context.Context, *timetable) error { return errCaller },
-		"job_test.go":   func(context.Context, *timetable) error { panic("the log must show the stack") },
+		"job_test.go":     func(context.Context, *timetable) error { panic("the log must show the stack") },
 		"expired":         func(ctx context.Context, _ *timetable) error { <-ctx.Done(); return ctx.Err() },
 		redlock.ErrFinishedLate.Error(): func(_ context.Context, tt *timetable) error {
 			tt.Expire("job")
@@ -328,6 +328,7 @@ type distantMasters struct {
 	links    []transport.Master
 	masters  []*fake.Master
 	requests atomic.Int64
+	runs     atomic.Int64 // of all processes
 }
 
 func newDistantMasters(t *testing.T) *distantMasters {

@@ -7,11 +7,12 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/keyspace"
 	"github.com/quorumlock/quorumlock/redlock/internal/calendar"
 )
 
 const (
-	// The pause after a turn that has not settled its period doubles between these bounds.
+	// The pause after a turn that has failed doubles between these bounds.
 	minTurnBackoff, maxTurnBackoff = 250 * time.Millisecond, time.Minute
 
 	// maxLoserPause limits the pause of [schedule.letWinnerStart].
@@ -22,7 +23,7 @@ const (
 //
 // The callers of a job take turns under its lock, which keeps runs from overlapping. In its turn, a
 // caller settles the current period: it takes the period's mark (see job_mark.go), or finds that
-// another caller has. Only the mark keeps a period from running twice.
+// another caller has. It takes further turns in that period only for retries (see job_retry.go).
 type schedule struct {
 	client   *Client
 	op, name string // of the call, and of the job
@@ -38,6 +39,15 @@ type schedule struct {
 
 	// settled is the period that this caller has last settled, or zero.
 	settled time.Time
+
+	// nextTurn is when this caller needs another turn in the period that it has settled, or zero.
+	nextTurn time.Time
+
+	// remembered is the newest record that this caller has read or written, if the job has retries.
+	remembered keyspace.Run
+
+	// blockedSince is when this caller first found the latest mark that had no record.
+	blockedSince time.Time
 
 	// failing is the last period in which a turn has failed, and backoff is the pause after that turn.
 	failing time.Time
@@ -55,21 +65,52 @@ func (s *schedule) takeTurn(starting, running context.Context) error {
 	defer s.client.core.EndWork()
 	_, err, _ := s.client.do(starting, s.name, func(locked context.Context, l *Lock) error {
 		p := s.current() // the grant has just corrected the estimate of the masters' time
-		if s.isSettled(p) {
+		if s.isSettled(p) && s.nextTurn.IsZero() {
 			return nil
 		}
-		mark, err := s.settle(starting, l, p)
-		if err != nil {
+		if err := s.useTurn(starting, running, l, p); err != nil {
 			s.noteFailure(locked, p.due, err)
-			return nil
-		}
-		s.settled = p.due
-		if mark != nil {
-			s.run(running, l, mark, p)
+			s.nextTurn = s.now().Add(s.backoff)
 		}
 		return nil
 	}, append(slices.Clip(s.opts), s.letWinnerStart()))
 	return err
+}
+
+// useTurn settles p for the holder of l, and starts its first run or a retry if one is due.
+func (s *schedule) useTurn(starting, running context.Context, l *Lock, p period) error {
+	mark, seen, err := s.lookAndSettle(starting, l, p)
+	if err != nil {
+		return err
+	}
+	s.nextTurn = time.Time{}
+	if !s.isSettled(p) {
+		s.settled = p.due
+	}
+	if mark == nil {
+		return s.retry(starting, running, l, p, seen)
+	}
+	run := s.newRun(l, p)
+	run.Retries = s.retriesFor(seen)
+	s.run(running, l, mark, p, run)
+	return nil
+}
+
+// lookAndSettle returns what the masters know about the job, and the result of [schedule.settle] if p is not settled yet.
+func (s *schedule) lookAndSettle(ctx context.Context, l *Lock, p period) (mark *Lock, seen sight, err error) {
+	if seen, ok := s.glance(ctx, l, p); ok {
+		if mark, err = s.takeMark(ctx, l, p, s.runner(seen)); mark != nil || err != nil {
+			return mark, seen, err
+		}
+	}
+	if seen, err = s.look(ctx, p); err != nil {
+		return nil, seen, err
+	}
+	s.closeLastRun(ctx, l, p, &seen.last)
+	if !s.isSettled(p) {
+		mark, err = s.settle(ctx, l, p, &seen)
+	}
+	return mark, seen, err
 }
 
 // letWinnerStart returns the option that keeps a caller that loses a period's race out of the winner's
@@ -81,7 +122,7 @@ func (s *schedule) letWinnerStart() Option {
 	return Option{set: func(lock *settings) { lock.firstPause = min(maxLoserPause, left/4) }}
 }
 
-// noteFailure lengthens the backoff after a turn that has not settled its period. It logs only a
+// noteFailure lengthens the backoff after a turn that has failed. It logs only a
 // period's first failure.
 func (s *schedule) noteFailure(ctx context.Context, due time.Time, err error) {
 	if s.failing.Equal(due) {
@@ -106,6 +147,8 @@ func (s *schedule) warn(message string, due time.Time, err error) {
 func (s *schedule) pause() time.Duration {
 	now := s.now()
 	switch p := s.periodAt(now); {
+	case s.isSettled(p) && !s.nextTurn.IsZero():
+		return min(s.nextTurn.Sub(now), p.end.Sub(now))
 	case s.isSettled(p):
 		return s.calendar.Next(s.settled).Sub(now)
 	case s.failing.Equal(p.due):

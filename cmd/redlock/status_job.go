@@ -18,7 +18,8 @@ type lastRun struct {
 	keyspace.Run
 	Overdue bool `json:"overdue"` // the next run should have started
 
-	late time.Duration // since the next run was due
+	late    time.Duration // since the next run was due
+	isRetry bool          // that run is a retry
 }
 
 // startTime is how long a healthy fleet may need to start a run and record it.
@@ -54,6 +55,9 @@ func newLastRun(record keyspace.Run, status redlock.Status) *lastRun {
 		return nil
 	}
 	run := &lastRun{Run: record, late: status.Time.Sub(record.NextDue)}
+	if !record.RetryAt.IsZero() && run.late < 0 {
+		run.late, run.isRetry = status.Time.Sub(record.RetryAt), true
+	}
 	run.Overdue = run.late > startTime
 	if run.Result != keyspace.Running {
 		return run
@@ -83,12 +87,22 @@ func (r *lastRun) print(w io.Writer) {
 	case keyspace.Abandoned:
 		result = "abandoned without a result"
 	}
+	if r.Retry > 0 {
+		result += fmt.Sprintf(", in retry %d of %d", r.Retry, r.Retries)
+	}
 	next := r.NextDue.Format(time.RFC3339)
+	if r.isRetry {
+		next = fmt.Sprintf("%s, as retry %d of %d", r.RetryAt.Format(time.RFC3339), r.Retry+1, r.Retries)
+	}
 	if r.Overdue {
 		next += fmt.Sprintf(", overdue by %v", r.late.Round(time.Second))
 	}
 	fmt.Fprintf(w, "\nschedule: %s\n", escape(r.Schedule, ""))
-	fmt.Fprintf(w, "last run: %s, on %s\n", result, asText(r.Owner))
-	fmt.Fprintf(w, "          due %s, started %s\n", r.Due.Format(time.RFC3339), r.Started.In(r.Due.Location()).Format(time.RFC3339))
+	if r.HasRun() {
+		fmt.Fprintf(w, "last run: %s, on %s\n", result, asText(r.Owner))
+		fmt.Fprintf(w, "          due %s, started %s\n", r.Due.Format(time.RFC3339), r.Started.In(r.Due.Location()).Format(time.RFC3339))
+	} else {
+		fmt.Fprintln(w, "last run: none recorded")
+	}
 	fmt.Fprintf(w, "next run: due %s\n", next)
 }

@@ -6,14 +6,17 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/internal/keyspace"
+	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -91,6 +94,46 @@ func TestStatusCombinesTheRecordWithTheLock(t *testing.T) {
 			assert.Contains(t, out.String(), tt.want)
 		})
 	}
+}
+
+func TestStatusShowsARetryAndAJobThatHasNotRunYet(t *testing.T) {
+	due := time.Date(2027, time.January, 8, 3, 0, 0, 0, time.UTC)
+	failed := keyspace.Run{Result: keyspace.Failed, Due: due, NextDue: due.Add(time.Hour), Retry: 1, Retries: 3, RetryAt: due.Add(time.Minute)}
+	deployed := keyspace.Run{Result: keyspace.Skipped, Due: due, NextDue: due.Add(time.Hour)}
+	for want, tt := range map[string]struct {
+		record keyspace.Run
+		after  time.Duration
+	}{
+		"failed after 0s, in retry 1 of 3":                                {failed, 0},
+		"next run: due 2027-01-08T03:01:00Z, as retry 2 of 3\n":           {failed, time.Minute},
+		"as retry 2 of 3, overdue by 1m0s":                                {failed, 2 * time.Minute},
+		"next run: due 2027-01-08T04:00:00Z, overdue by 1m0s":             {failed, 61 * time.Minute},
+		"last run: none recorded\nnext run: due 2027-01-08T04:00:00Z\n":   {deployed, time.Minute},
+		"none recorded\nnext run: due 2027-01-08T04:00:00Z, overdue by 1": {deployed, 61 * time.Minute},
+	} {
+		var out strings.Builder
+
+		newLastRun(tt.record, redlock.Status{Time: due.Add(tt.after)}).print(&out)
+
+		assert.Contains(t, out.String(), want)
+	}
+}
+
+func TestDoctorFinishesItsSearchBesideManyMarks(t *testing.T) {
+	t.Parallel()
+	c := startMasters(t, 1)
+	const marks = 6000 // with their counters, more keys than the search would otherwise read
+	_, err := c.masters[0].Client().Pipelined(bounded(t), func(p redis.Pipeliner) error {
+		for i := range marks {
+			mark := keyspace.MarkName(fmt.Sprint("poller:", i%150), time.Unix(int64(i), 0))
+			p.Set(t.Context(), mark, strings.Repeat("0", 40)+" web-3"+transport.KeptSuffix, time.Hour)
+			p.Set(t.Context(), transport.CounterKey(mark), 1, time.Hour)
+		}
+		return nil
+	})
+	require.NoError(t, err)
+
+	assert.NotContains(t, executeDoctor(c.env()).stdout, "could not finish its search")
 }
 
 func TestStatusSaysIfItCannotReadTheLastRun(t *testing.T) {

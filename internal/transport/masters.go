@@ -125,8 +125,14 @@ func (m *Masters) Ask(ctx context.Context, master int, r Request) Reply {
 // arrived, the timeout elapses or ctx is done. Missing replies are reported as errors matching
 // os.ErrDeadlineExceeded.
 func (m *Masters) Gather(ctx context.Context, timeout time.Duration, n int, send func(i int, to Receiver)) []Reply {
+	return m.GatherUntil(ctx, timeout, n, send, nil)
+}
+
+// GatherUntil is like Gather, but also returns once the replies so far are enough, unless that function is nil. It
+// must not block.
+func (m *Masters) GatherUntil(ctx context.Context, timeout time.Duration, n int, send func(i int, to Receiver), enough func([]Reply) bool) []Reply {
 	unanswered := slices.Repeat([]Reply{{Err: TooLate(timeout)}}, n)
-	g := &collector{signal: clock.NewSignal(m.clock), replies: unanswered, missing: n}
+	g := &collector{signal: clock.NewSignal(m.clock), replies: unanswered, missing: n, enough: enough}
 	for i := range n {
 		send(i, receiverFunc(func(reply Reply) { g.receive(i, reply) }))
 	}
@@ -140,8 +146,10 @@ func (m *Masters) Gather(ctx context.Context, timeout time.Duration, n int, send
 
 // A collector accumulates the replies for a call to [Masters.Gather].
 type collector struct {
-	// signal wakes Gather when the last reply arrives.
+	// signal wakes Gather when it has enough replies.
 	signal *clock.Signal
+
+	enough func([]Reply) bool
 
 	// mu guards the fields below.
 	mu checked.Mutex
@@ -158,7 +166,7 @@ func (g *collector) receive(i int, reply Reply) {
 	defer g.mu.Unlock()
 	g.replies[i] = reply
 	g.missing--
-	if g.missing == 0 {
+	if g.missing == 0 || g.enough != nil && g.enough(g.replies) {
 		g.signal.Set()
 	}
 }

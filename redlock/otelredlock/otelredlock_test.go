@@ -359,3 +359,26 @@ func countRefusals(span sdktrace.ReadOnlySpan) int {
 	}
 	return refused
 }
+
+func TestTraceRecordsOnlyTheLastRunOfAPeriodWithRetries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		ctx, cancel := context.WithTimeout(t.Context(), 150*time.Minute)
+		defer cancel()
+
+		err := f.locks.Every(ctx, "report", time.Hour, 0, func(_ context.Context, due time.Time) error {
+			if due.Hour() == 1 && time.Since(due) > time.Second {
+				return nil
+			}
+			return errors.New("the database is down")
+		}, redlock.WithJobRetries(2))
+
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		jobs := f.measured(t)
+		maps.DeleteFunc(jobs, func(series string, _ int) bool { return !strings.HasPrefix(series, "redlock.job") })
+		assert.Equal(t, map[string]int{
+			"redlock.job.duration s {redlock.name=report}":                   1,
+			"redlock.job.duration s {error.type=_OTHER,redlock.name=report}": 1,
+		}, jobs)
+	})
+}

@@ -21,6 +21,9 @@ type Group struct {
 
 	jobs map[*Job]bool
 
+	// latest holds the last job that has joined with each key, and was no twin.
+	latest map[string]*Job
+
 	// closed is the argument to Close, or nil.
 	closed error
 }
@@ -36,12 +39,15 @@ type Job struct {
 	// Leave must be called once the job has stopped.
 	Leave func()
 
+	// IsTwin is true if the group had another job with the same key, whose shutdown had not begun.
+	IsTwin bool
+
 	shutDown context.CancelCauseFunc
 }
 
 // Join adds a job whose drain has the given length on c. If strict is true, the job drains only for Close, and
 // its runs end together with ctx.
-func (g *Group) Join(ctx context.Context, c clock.Clock, length time.Duration, strict bool) *Job {
+func (g *Group) Join(ctx context.Context, key string, c clock.Clock, length time.Duration, strict bool) *Job {
 	j := new(Job)
 	j.Starting, j.shutDown = context.WithCancelCause(ctx)
 	if !strict {
@@ -60,11 +66,18 @@ func (g *Group) Join(ctx context.Context, c clock.Clock, length time.Duration, s
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		delete(g.jobs, j)
+		if g.latest[key] == j {
+			delete(g.latest, key)
+		}
 	}
 
 	g.mu.Lock()
 	if g.jobs == nil {
-		g.jobs = map[*Job]bool{}
+		g.jobs, g.latest = map[*Job]bool{}, map[string]*Job{}
+	}
+	earlier := g.latest[key]
+	if j.IsTwin = earlier != nil && earlier.Starting.Err() == nil; !j.IsTwin {
+		g.latest[key] = j
 	}
 	g.jobs[j] = true
 	closed := g.closed

@@ -12,7 +12,7 @@ import (
 // A service may call Every once for each tenant that comes and goes. Package redlock tests the drain itself.
 func TestLeaveKeepsNothingOfTheJob(t *testing.T) {
 	var g Group
-	j := g.Join(t.Context(), clock.Runtime(), time.Hour, false)
+	j := g.Join(t.Context(), "job", clock.Runtime(), time.Hour, false)
 
 	j.Leave()
 
