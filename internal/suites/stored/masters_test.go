@@ -100,6 +100,7 @@ var keyChecks = map[string]func(k keys){
 	},
 	"87d74040-period-mark.txt":  checkPeriodMark,
 	"d76aa88d-last-run.txt":     checkLastRun,
+	"7125d012-retry.txt":        checkRetry,
 	"e4aef7ed-guarded-hash.txt": checkGuardedHash,
 	"03cc5b51-guarded-hash-with-holder.txt": func(k keys) {
 		resource := fence.NewRedis(k.all[0].Client(), "resource")
@@ -136,6 +137,19 @@ func checkLastRun(k keys) {
 	require.ErrorIs(k, err, context.Canceled)
 	require.ErrorIs(k, reported, redlock.ErrExpired)
 	assert.ErrorContains(k, reported, "billing has recorded no result")
+}
+
+// The fixture's times lie ahead of the masters' clocks, so only masters in memory could run the retry.
+func checkRetry(k keys) {
+	get := func(key string) string { return k.all[0].Client().Get(k.ctx, key).Val() }
+	for _, job := range []string{"report", "deployed"} {
+		stored := get(keyspace.RecordKey(job))
+		assert.JSONEq(k, stored, keyspace.ParseRun(stored).Request(job, time.Hour).Value)
+	}
+	failed := keyspace.ParseRun(get("report@last-run"))
+	assert.Equal(k, []any{1, 3, 35 * time.Second}, []any{failed.Retry, failed.Retries, failed.RetryAt.Sub(failed.Due)})
+	assert.False(k, keyspace.ParseRun(get("deployed@last-run")).HasRun())
+	assert.Equal(k, "billing", keyspace.RunnerWithRetries(get("report@2223-07-06T14:00:00Z")))
 }
 
 func checkGuardedHash(k keys) {
