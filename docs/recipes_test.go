@@ -145,6 +145,7 @@ func billOnWeekdays(ctx context.Context, locks *redlock.Client, bill func(ctx co
 		return err
 	}
 	return locks.Cron(ctx, "lock:billing", "30 2 * * mon-fri", zone, bill,
+		redlock.WithJobRetries(5),         // only if bill is idempotent
 		redlock.WithAutoExtend(time.Hour)) // cancels a hung run; must exceed the longest one
 }
 
@@ -172,9 +173,15 @@ func TestBillingRunsOnceOnEachWeekday(t *testing.T) {
 	})
 }
 
-func billNow(ctx context.Context, locks *redlock.Client, bill func(ctx context.Context, due time.Time) error) error {
+func billNow(ctx context.Context, locks *redlock.Client, zone *time.Location, failedDue string,
+	bill func(ctx context.Context, due time.Time) error,
+) error {
+	due, err := time.Parse(time.RFC3339, failedDue) // such as 2027-01-08T02:30:00+01:00
+	if err != nil {
+		return err
+	}
 	return locks.Do(ctx, "lock:billing", func(ctx context.Context, _ *redlock.Lock) error {
-		return bill(ctx, time.Now())
+		return bill(ctx, due.In(zone))
 	}, redlock.WithAutoExtend(time.Hour), redlock.WithMaxWait(time.Minute))
 }
 
@@ -185,16 +192,18 @@ func TestBillingByHandDelaysTheScheduledRunButDoesNotReplaceIt(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), untilMonday+time.Hour)
 		defer cancel()
 		var starts []string
-		bill := func(context.Context, time.Time) error {
-			starts = append(starts, time.Now().UTC().Format("15:04"))
+		bill := func(_ context.Context, due time.Time) error {
+			starts = append(starts, time.Now().UTC().Format("15:04")+due.UTC().Format(" for Jan 2 15:04"))
 			time.Sleep(10 * time.Minute)
 			return nil
 		}
-		time.AfterFunc(untilMonday-5*time.Minute, func() { assert.NoError(t, billNow(ctx, locks.NewClient(), bill)) })
+		time.AfterFunc(untilMonday-5*time.Minute, func() {
+			assert.NoError(t, billNow(ctx, locks.NewClient(), time.UTC, "1999-12-31T02:30:00+01:00", bill))
+		})
 
 		assert.ErrorIs(t, billOnWeekdays(ctx, locks.Client, bill), context.DeadlineExceeded)
 
-		assert.Equal(t, []string{"01:25", "01:35"}, starts)
+		assert.Equal(t, []string{"01:25 for Dec 31 01:30", "01:35 for Jan 3 01:30"}, starts)
 	})
 }
 
