@@ -58,7 +58,10 @@ func (c *Client) Cron(ctx context.Context, name, spec string, zone *time.Locatio
 // does, Every releases the lock and the caller's goroutine exits.
 //
 // After an outage, a long job or a restart, the current period runs late and periods that have ended
-// are skipped and reported. A first deployment waits for the next period, because another scheduler may
+// are skipped and reported. But without retries, a new caller also skips the current period if the masters have
+// restarted in it without an append-only file, because they may have lost its run.
+//
+// A first deployment waits for the next period, because another scheduler may
 // have run the current one. So does a start after a whole period without a run, and the other callers
 // then skip the current period too. After a change of the schedule, a due time within half a period of the
 // last run counts as that run. Between its runs and retries, Every sends nothing to the masters.

@@ -57,6 +57,34 @@ func TestCronRunsADailyJobOnceADayWhileItMoves(t *testing.T) {
 	}
 }
 
+func TestCronRunsEachDueTimeOfANewScheduleWithShortPeriods(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tt := hourlyTimetable(t)
+
+		tt.cron("0 3 * * *", 0, 5*time.Hour)
+		tt.cron("0 9-10 * * *", 5*time.Hour, day)
+
+		assert.Equal(t, "3h 9h 10h", tt.finish())
+	})
+}
+
+// The new schedule's instance was already waiting when the old one ran.
+func TestEveryRecordsItsScheduleAfterADueTimeThatHasMoved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		captureDefaultLog(t)
+		d := newDistantMasters(t)
+		ctx, cancel := context.WithTimeout(t.Context(), 80*time.Minute)
+		defer cancel()
+		time.AfterFunc(time.Minute, func() { d.serveHourly(60*time.Minute, idleJob) })
+		time.Sleep(55 * time.Minute)
+
+		d.client().Every(ctx, "job", time.Hour, 10*time.Minute, idleJob)
+
+		assert.Equal(t, "01:00", d.lastRun().Due.Format("15:04"))
+		assert.Equal(t, "02:10", d.lastRun().NextDue.Format("15:04"))
+	})
+}
+
 func TestCronLogsThatANewScheduleStartsARunAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tt := hourlyTimetable(t)

@@ -92,7 +92,8 @@ func (s *schedule) look(ctx context.Context, p period) (seen sight, err error) {
 			seen.runner = cmp.Or(seen.runner, keyspace.RunnerWithRetries(current.Holder))
 			// A master vouches for the previous period only if it has also answered about this one.
 			err := cmp.Or(current.Err, earlier.Err)
-			if !transport.IsAnswer(record.Err) { // a job whose user may not read the record still runs
+			// A job whose user may not read the record still runs. But a passing error must not cost it its retries.
+			if isRefused := transport.DeniesKey(record.Err) || transport.IsAnswer(record.Err) && s.settings.jobRetries == 0; !isRefused {
 				err = cmp.Or(err, record.Err)
 			}
 			if err != nil {

@@ -37,7 +37,8 @@ func (s *schedule) settle(ctx context.Context, l *Lock, p period, seen *sight) (
 		s.presumeRun(ctx, l, p, seen, nil)
 		if wasWaiting {
 			s.reportLostPeriod(p, *seen)
-		} else { // a later caller may just bring the job's new schedule
+		}
+		if !wasWaiting || seen.last.HasRun() && seen.last.Due.Before(p.due) { // this caller may bring the job's new schedule
 			s.announce(ctx, l, p, seen)
 		}
 		return nil, nil
@@ -46,7 +47,8 @@ func (s *schedule) settle(ctx context.Context, l *Lock, p period, seen *sight) (
 	case !wasWaiting && seen.current == markMissing && s.settings.jobRetries == 0 && s.mayHaveLostMark(p):
 		// This leaves no mark, because a caller that has waited through the restart may still run p.
 		s.report(slog.LevelError, logSkippedByNew, p.due, 0,
-			fmt.Errorf("%w: the masters have restarted without an append-only file, and may have lost a run", ErrNotRun))
+			fmt.Errorf("%w: the masters have restarted without an append-only file, and may have lost a run; "+
+				"if the period has had none, run the job by hand", ErrNotRun))
 		return nil, nil
 	}
 

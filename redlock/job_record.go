@@ -58,8 +58,8 @@ func (s *schedule) store(ctx context.Context, p period, run keyspace.Run, more .
 // dueAfter returns the first of this caller's due times that may run after the recorded run. It returns zero if the
 // record says nothing about that. p is the current period.
 //
-// If a due time follows another schedule's run within half a period, it is that run, only moved. The shorter of the
-// two periods counts. So a daily job that moves from 03:00 to 04:00, or back, runs once on each day, whenever that
+// If a due time follows another schedule's run within half a period, it is that run, only moved. The shortest of the
+// periods around the two counts. So a daily job that moves from 03:00 to 04:00, or back, runs once on each day, whenever that
 // change is deployed.
 func (s *schedule) dueAfter(last keyspace.Run, p period) time.Time {
 	switch {
@@ -71,8 +71,9 @@ func (s *schedule) dueAfter(last keyspace.Run, p period) time.Time {
 		return time.Time{}
 	}
 	next := s.calendar.Next(last.Due)
-	if shorter := min(last.NextDue.Sub(last.Due), next.Sub(s.before(next))); next.Sub(last.Due) < shorter/2 {
-		return s.calendar.Next(next)
+	following := s.calendar.Next(next)
+	if shortest := min(last.NextDue.Sub(last.Due), next.Sub(s.before(next)), following.Sub(next)); next.Sub(last.Due) < shortest/2 {
+		return following
 	}
 	return next
 }
@@ -88,7 +89,9 @@ func (s *schedule) announce(ctx context.Context, l *Lock, p period, seen *sight)
 	if next.Before(p.end) {
 		next = p.end
 	}
-	if !last.HasRun() {
+	if last.HasRun() {
+		slog.Info("redlock: a job has a new schedule", "name", s.name, "due", next, "last_due", last.Due)
+	} else {
 		*last = s.newRun(l, p)
 		last.Result = keyspace.Skipped
 	}
@@ -116,7 +119,7 @@ func (s *schedule) closeLastRun(ctx context.Context, l *Lock, p period, last *ke
 
 // reportResult logs the error of a run, if it has one, and calls [Trace].Job.
 func (s *schedule) reportResult(run keyspace.Run, zone *time.Location, took time.Duration, err error) {
-	level, message := slog.LevelError, "redlock: a periodic job failed"
+	level, message := slog.LevelError, logJobFailed
 	if !run.RetryAt.IsZero() {
 		level, message = slog.LevelWarn, "redlock: a periodic job will be retried"
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/quorumlock/quorumlock/internal/keyspace"
@@ -58,7 +59,7 @@ func (retriedError) WillBeRetried() {}
 // another turn.
 func (s *schedule) retry(starting, running context.Context, l *Lock, p period, seen sight) error {
 	last := seen.last
-	if s.settings.jobRetries == 0 || last.Retries == 0 {
+	if last.Retries == 0 {
 		return nil
 	}
 	// After a change of the schedule, the run keeps its own due time.
@@ -70,7 +71,10 @@ func (s *schedule) retry(starting, running context.Context, l *Lock, p period, s
 		return ErrLost
 	case !seen.isOnQuorum && s.store(starting, p, last) != nil:
 		return errNotRecorded
-	case last.RetryAt.IsZero() || last.Retry >= s.settings.jobRetries:
+	case last.RetryAt.IsZero():
+		return nil
+	case last.Retry >= s.settings.jobRetries:
+		s.watchRetry(p, last)
 		return nil
 	case s.now().Before(last.RetryAt):
 		s.nextTurn = last.RetryAt
@@ -93,12 +97,23 @@ func (s *schedule) retry(starting, running context.Context, l *Lock, p period, s
 	return nil
 }
 
+// watchRetry is for a caller that may not run the pending retry, as after a rollback. It reports the failure if no other
+// caller has started the retry a minute after it was due.
+func (s *schedule) watchRetry(p period, last keyspace.Run) {
+	if limit := last.RetryAt.Add(time.Minute); s.now().Before(limit) {
+		s.nextTurn = limit
+		return
+	}
+	s.report(slog.LevelError, logJobFailed, p.due, 0,
+		fmt.Errorf("%w: the run has failed, and no instance with enough retries has started retry %d", ErrNotRun, last.Retry+1))
+}
+
 // presumeRun takes the result of a turn in which another caller has p's mark. If that caller has retries, but has
 // left no record, presumeRun records an abandoned run for it, and returns nil. Otherwise it returns blocked, which is
 // nil if the mark is released.
 //
 // A job that crashes at once leaves a mark that is not even released. But so does a failed attempt for a while, so such
-// a mark counts only once it has lasted for a TTL.
+// a mark counts only once it has lasted for a TTL, or for a quarter of a short period.
 func (s *schedule) presumeRun(ctx context.Context, l *Lock, p period, seen *sight, blocked error) error {
 	if s.retriesFor(*seen) == 0 || seen.runner == "" || p.due.Before(s.dueAfter(seen.last, p)) {
 		return blocked
@@ -106,7 +121,7 @@ func (s *schedule) presumeRun(ctx context.Context, l *Lock, p period, seen *sigh
 	if s.blockedSince.Before(p.due) {
 		s.blockedSince = s.now()
 	}
-	if blocked != nil && s.now().Sub(s.blockedSince) < min(s.settings.ttl, p.length()/10) {
+	if blocked != nil && s.now().Sub(s.blockedSince) < min(s.settings.ttl, p.length()/4) {
 		return blocked
 	}
 	run := s.newRun(l, p)
@@ -124,10 +139,10 @@ func (s *schedule) remember(run keyspace.Run) {
 	}
 }
 
-// recall returns the newer of the masters' record and the one that this caller remembers from the current period.
+// recall returns the newer of the masters' record and the one that this caller remembers.
 func (s *schedule) recall(stored keyspace.Run) keyspace.Run {
-	own, now := s.remembered, s.now()
-	if !now.Before(own.NextDue) || own.Due.Sub(now) > clockMargin {
+	own := s.remembered
+	if own.Due.Sub(s.now()) > clockMargin { // see isSettled
 		own = keyspace.Run{}
 	}
 	if own.HasRun() && stored.Result == keyspace.Skipped { // after data loss, a new caller has taken the job for new

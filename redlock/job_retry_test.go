@@ -72,6 +72,14 @@ func TestEveryRetriesARunUntilItSucceedsOrMustStop(t *testing.T) {
 			retries: 1, job: failsAtFirst(1, failingJob),
 			plan: func(tt *timetable) { tt.call(0, h+s); tt.call(121*m, 130*m); tt.call(121*m, 130*m) }, runs: "1h 2h+1m", warnings: 1, errors: 1,
 		},
+		"a rollback of the option": {
+			retries: 1, job: failingJob,
+			plan: func(tt *timetable) {
+				tt.call(0, h+s)
+				tt.at(h+2*s, func() { tt.opts = nil; tt.call(h+3*s, 62*m) })
+			},
+			runs: "1h", warnings: 1, errors: 1,
+		},
 		"a new schedule": {
 			retries: 1, job: failsAtFirst(1, failingJob),
 			plan: func(tt *timetable) { tt.call(0, h+s); tt.period = 24 * h; tt.call(61*m, 90*m) }, runs: "1h 1h+1m", warnings: 1,
@@ -253,6 +261,22 @@ func TestEveryRetriesARunThatAllMastersHaveLost(t *testing.T) {
 		})
 
 		assert.EqualValues(t, 2, d.runs.Load())
+	})
+}
+
+func TestEveryReportsARetryThatTheMastersHaveLostWithItsPeriod(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := captureDefaultLog(t)
+		d, began := newDistantMasters(t), time.Now()
+		p := d.process()
+		p.loses = func(int, *transport.Request) bool {
+			return time.Since(began) > time.Hour+time.Second && time.Since(began) < 2*time.Hour
+		}
+		time.AfterFunc(90*time.Minute, func() { d.restartEmpty(0, 1, 2, 3, 4) })
+
+		p.serve(125*time.Minute, failsAtFirst(1, failingJob), redlock.WithJobRetries(1))
+
+		assert.Equal(t, 1, strings.Count(logText(log), "its period ended before retry 1"))
 	})
 }
 

@@ -14,7 +14,10 @@ import (
 	"github.com/quorumlock/quorumlock/internal/keyspace"
 )
 
-const logSkippedByNew = "redlock: a new instance has skipped a job's period"
+const (
+	logJobFailed    = "redlock: a periodic job failed"
+	logSkippedByNew = "redlock: a new instance has skipped a job's period"
+)
 
 // run calls the job for period p under l, and records and reports its result. The job is canceled when
 // running is done. run is its record, which a retry has already stored. A retry has no mark.

@@ -170,13 +170,16 @@ type masterSample struct {
 // sampleMaster does not count the marks of scheduled jobs toward its limits, because a job can have hundreds. One of
 // them stands for its job, whose own lock is rarely held.
 func sampleMaster(ctx context.Context, client redis.UniversalClient) masterSample {
-	const marksPerPage = 1000 / 3 // a mark has a counter, which lives twice as long
+	const (
+		marksPerPage = 1000 / 3 // a mark has a counter, which lives twice as long
+		maxMarkPages = 200      // enough for a hundred jobs that run every second
+	)
 	var locks []string
 	marks, markOfJob := 0, map[string]string{}
 	result := func(err error) masterSample {
 		return masterSample{slices.AppendSeq(locks[:min(len(locks), maxSample)], maps.Values(markOfJob)), err}
 	}
-	for pages, cursor := 0, "0"; pages < maxSamplePages+marks/marksPerPage && len(locks) <= maxSample; pages++ {
+	for pages, cursor := 0, "0"; pages < maxSamplePages+min(marks/marksPerPage, maxMarkPages) && len(locks) <= maxSample; pages++ {
 		page, err := client.Eval(ctx, sampleScript, nil, cursor).StringSlice()
 		if len(page) == 0 {
 			return result(cmp.Or(err, ErrCannotScan))

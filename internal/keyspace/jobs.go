@@ -74,9 +74,10 @@ type Run struct {
 // HasRun reports whether r describes a run, rather than just a schedule or nothing.
 func (r Run) HasRun() bool { return r.Result != "" && r.Result != Skipped }
 
-// Compare orders records from the oldest to the newest, and those of one run from the least informed to the most.
+// Compare orders records from the oldest to the newest, and those of one run from the least informed to the most. Under
+// one token, a lower count of retries is newer, because its caller has taken the higher one back.
 func (r Run) Compare(other Run) int {
-	return cmp.Or(cmp.Compare(r.Token, other.Token), cmp.Compare(r.Result.rank(), other.Result.rank()))
+	return cmp.Or(cmp.Compare(r.Token, other.Token), cmp.Compare(other.Retry, r.Retry), cmp.Compare(r.Result.rank(), other.Result.rank()))
 }
 
 // A Result is the state of a [Run].

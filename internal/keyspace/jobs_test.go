@@ -38,3 +38,10 @@ func TestJobOfMarkAcceptsOnlyTheNamesOfMarks(t *testing.T) {
 		assert.False(t, ok, name)
 	}
 }
+
+func TestCompareLetsACountThatWasTakenBackWin(t *testing.T) {
+	counted := keyspace.Run{Token: 7, Result: keyspace.Abandoned, Retry: 2}
+	takenBack := keyspace.Run{Token: 7, Result: keyspace.Abandoned, Retry: 1}
+
+	assert.Positive(t, takenBack.Compare(counted))
+}

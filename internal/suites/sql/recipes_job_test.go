@@ -19,14 +19,14 @@ func TestDocumentedUniqueKeyLetsARetriedJobCommitOnce(t *testing.T) {
 	t.Parallel()
 	page := testenv.ReadPage(t, "docs/guide/go-recipes.md").Section("If a repeat does harm")
 	d := openTokenTable(t, setup{driver: "postgres", dsn: postgresDSN(t)}, tokens)
-	d.exec(page.Code("CREATE TABLE job_run"))
+	d.exec(page.Code("CREATE TABLE job_done"))
 	running, stop := context.WithCancel(d.ctx)
 	defer stop()
 	runs := map[time.Time]int{}
 
 	err := d.locks.Every(running, "lock:billing", time.Second, 0, func(ctx context.Context, due time.Time) error {
 		require.NoError(t, tokens.Transact(ctx, d.db, func(ctx context.Context, tx *sql.Tx) error {
-			result, err := tx.ExecContext(ctx, page.Code("INSERT INTO job_run"), "billing", due)
+			result, err := tx.ExecContext(ctx, page.Code("INSERT INTO job_done"), "billing", due)
 			require.NoError(t, err)
 			if inserted, err := result.RowsAffected(); inserted == 0 {
 				return err

@@ -74,6 +74,7 @@ func TestReadmeTransfersExcludeEachOther(t *testing.T) {
 }
 
 func TestPruneDailyDeletesARowAfterThirtyDays(t *testing.T) {
+	const day = 24 * time.Hour
 	useSQLiteTokens(t)
 	synctest.Test(t, func(t *testing.T) {
 		db, _ := newRecipeSQLite(t)
