@@ -82,7 +82,7 @@ func TestFullModelsFindBugsInVote(t *testing.T) {
 	for _, bug := range bugs {
 		t.Run(bug.name, func(t *testing.T) {
 			overlay := overlayWithBug(t, bug.file, bug.right, bug.wrong)
-			cmd := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", overlay, "-run", bug.test)
+			cmd := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-tags", "long", "-overlay", overlay, "-run", bug.test)
 
 			out, _ := cmd.CombinedOutput() // expected to fail
 
