@@ -48,9 +48,10 @@ func (s *schedule) planRetry(run *keyspace.Run, err error) error {
 }
 
 // A retriedError is the failure of a run that will be retried.
-type retriedError struct{ error }
+type retriedError struct{ err error }
 
-func (e retriedError) Unwrap() error { return e.error }
+func (e retriedError) Error() string { return e.err.Error() }
+func (e retriedError) Unwrap() error { return e.err }
 
 // WillBeRetried tells package otelredlock not to count the failure.
 func (retriedError) WillBeRetried() {}

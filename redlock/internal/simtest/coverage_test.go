@@ -21,11 +21,12 @@ import (
 
 // unusableInPlans lists the functions that no plan can use, each with the reason.
 var unusableInPlans = map[string]string{
-	"Connect":      "it dials real addresses, and then calls New and Start",
-	"ParseURL":     "only Connect needs it",
-	"Client.Every": "its marks outlast a plan, so ../job_property_test.go runs it under faults instead",
-	"Client.Cron":  "it shares its loop with Every",
-	"WithDrain":    "only Every and Cron use it",
+	"Connect":        "it dials real addresses, and then calls New and Start",
+	"ParseURL":       "only Connect needs it",
+	"Client.Every":   "its marks outlast a plan, so ../job_property_test.go runs it under faults instead",
+	"Client.Cron":    "it shares its loop with Every",
+	"WithDrain":      "only Every and Cron use it",
+	"WithJobRetries": "only Every and Cron use it",
 }
 
 // checkCoverage asserts that the plans of a search have exercised every checker, hit every step
