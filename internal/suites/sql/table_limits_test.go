@@ -155,3 +155,9 @@ func loseMachineInTransaction(t *testing.T, settings string, opts ...redlock.Opt
 
 	assert.ErrorIs(t, err, errLost)
 }
+
+// This takes 30 s.
+func TestNextHolderGetsTheRowOfALostMachineThatHadNoLimit(t *testing.T) {
+	t.Parallel()
+	loseMachineInTransaction(t, lax, redlock.WithAutoExtend(redlock.NoLimit))
+}
