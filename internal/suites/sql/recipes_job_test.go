@@ -17,7 +17,7 @@ import (
 // Each run commits its work, and the first two fail afterward.
 func TestDocumentedUniqueKeyLetsARetriedJobCommitOnce(t *testing.T) {
 	t.Parallel()
-	page := testenv.ReadPage(t, "docs/guide/go-recipes.md").Section("If a repeat does harm")
+	page := testenv.ReadPage(t, "../../../docs/guide/go-recipes.md").Section("If a repeat does harm")
 	d := openTokenTable(t, setup{driver: "postgres", dsn: postgresDSN(t)}, tokens)
 	d.exec(page.Code("CREATE TABLE job_done"))
 	running, stop := context.WithCancel(d.ctx)
