@@ -73,10 +73,11 @@ func TestEveryRetriesARunUntilItSucceedsOrMustStop(t *testing.T) {
 			plan: func(tt *timetable) { tt.call(0, h+s); tt.call(121*m, 130*m); tt.call(121*m, 130*m) }, runs: "1h 2h+1m", warnings: 1, errors: 1,
 		},
 		"a rollback of the option": {
-			retries: 1, job: failingJob,
+			job: failingJob,
 			plan: func(tt *timetable) {
-				tt.call(0, h+s)
-				tt.at(h+2*s, func() { tt.opts = nil; tt.call(h+3*s, 62*m) })
+				tt.opts = nil
+				tt.call(0, h+s, redlock.WithJobRetries(1))
+				tt.call(h+3*s, 62*m)
 			},
 			runs: "1h", warnings: 1, errors: 1,
 		},
