@@ -45,15 +45,15 @@ type Sample struct {
 type limit struct {
 	current, least, most int
 
-	// trip estimates how long a round takes without a backlog.
-	trip time.Duration
+	// trip estimates how long a round takes without a backlog. best is the shortest time that any has taken.
+	trip, best time.Duration
 
 	// tight is true if the last round that voted was not far from its timeout.
 	tight bool
 }
 
 func newLimit() limit {
-	return limit{current: firstLimit, least: minLimit, most: maxLimit, trip: clock.Forever}
+	return limit{current: firstLimit, least: minLimit, most: maxLimit, trip: clock.Forever, best: clock.Forever}
 }
 
 func (l *limit) fix(rounds int) { l.current, l.least, l.most = rounds, rounds, rounds }
@@ -69,10 +69,8 @@ func (l *limit) forReleases() int {
 
 // adjust counts a round's vote.
 func (l *limit) adjust(s Sample) {
-	// If rounds stay slow where the limit stops falling, the masters have probably moved away.
-	atOneBatch := l.current == firstLimit-1 && s.Took <= s.Allowed/3
-	if s.Answered && (s.Took < l.trip || l.current == l.least || atOneBatch) {
-		l.trip = s.Took
+	if s.Answered {
+		l.estimateTrip(s)
 	}
 	if s.Answered && s.Allowed < l.trip {
 		return // no limit would have helped this caller
@@ -88,6 +86,20 @@ func (l *limit) adjust(s Sample) {
 		l.current = max(l.current-1, l.least)
 	case s.Answered && s.Took <= target && l.current < s.safeLoad():
 		l.current = min(l.current+1, l.most)
+	}
+}
+
+// estimateTrip updates l.trip from a round that a quorum has answered.
+func (l *limit) estimateTrip(s Sample) {
+	l.best = min(l.best, s.Took)
+	atOneBatch := l.current == firstLimit-1 && s.Took <= s.Allowed/3
+	switch {
+	case s.Took <= l.best+s.Allowed/32:
+		l.trip = l.best // the masters are as near as ever, so slower rounds have waited for this process
+	case s.Took < l.trip:
+		l.trip = s.Took
+	case l.current == l.least || atOneBatch:
+		l.trip = s.Took // rounds stay slow where the limit stops falling, so the masters may have moved away
 	}
 }
 

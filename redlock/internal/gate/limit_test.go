@@ -64,6 +64,22 @@ func TestLimitRecoversAfterTheMastersHaveMovedAway(t *testing.T) {
 	}
 }
 
+// A busy process makes every round slow for a while, for example when it collects garbage.
+func TestLimitDoesNotTakeAPauseForDistantMasters(t *testing.T) {
+	busy := costing(10*ms, 20*time.Microsecond)
+	paused, steady := newLimit(), newLimit()
+	paused.adjust(Sample{Took: ms, Allowed: 500 * ms, Answered: true})
+	steady.adjust(Sample{Took: ms, Allowed: 500 * ms, Answered: true})
+	for range 2 {
+		paused.adjust(Sample{Took: 60 * ms, Allowed: 500 * ms, Load: firstLimit, Answered: true})
+	}
+
+	paused.settle(500*ms, busy)
+	steady.settle(500*ms, busy)
+
+	assert.Equal(t, steady.current, paused.current)
+}
+
 func TestLimitIgnoresCallersWithLessTimeThanARoundTrip(t *testing.T) {
 	l := newLimit()
 
