@@ -25,10 +25,16 @@ const (
 	maxPollDelay = 1 << 40 * time.Millisecond
 )
 
-// insertTicket returns list with ticket inserted in order, and whether the ticket is first in line.
+// insertTicket returns list with ticket inserted in order, if there is room, and whether the ticket is
+// first in line.
 func insertTicket(list []string, ticket string) (_ []string, isFirst bool) {
+	const maxListBytes = 65536
 	place, listed := slices.BinarySearch(list, ticket)
-	if !listed {
+	offset := 0
+	for _, earlier := range list[:place] {
+		offset += len(earlier) + len(" ")
+	}
+	if !listed && offset < maxListBytes {
 		list = slices.Insert(list, place, ticket)
 	}
 	return list, place == 0
@@ -127,8 +133,9 @@ func (r *request) wait() reply {
 		}
 		return r.refusal(r.key)
 	}
-	fresh := slices.Contains(list, r.ticket) && r.remaining(r.Waiters()) > (listTTL-listRenewal).Milliseconds()
+	oldLength := len(list)
 	list, isFirst := insertTicket(list, r.ticket)
+	fresh := len(list) == oldLength && r.remaining(r.Waiters()) > (listTTL-listRenewal).Milliseconds()
 	unlisted := !fresh && failed(r.set(r.listEntry(list), success))
 	if r.free() && isFirst || r.mayTake() {
 		return success
