@@ -468,7 +468,7 @@ func TestScriptLeavesAnotherHoldersKeyAlone(t *testing.T) {
 				{Op: transport.OpWait, Value: ticket},
 				{Op: transport.OpLeave, Value: ticket, Wake: true},
 			},
-			want: "held, done",
+			want: "held until +5001, done",
 		},
 	})
 }
@@ -501,7 +501,7 @@ func TestScriptTreatsEachSlotAsALock(t *testing.T) {
 			name:    "any slot",
 			given:   keys{held("yours", lease/2)},
 			batch:   requests{{Op: acquire, Slots: 3, AnySlot: true}},
-			want:    "done token in slot 1",
+			want:    "done token in slot 1 of hoo",
 			changes: keys{slot("mine", lease), slotCounter},
 		},
 		{
