@@ -62,6 +62,30 @@ func TestTakeLeavesOutCallsThatHaveTimedOut(t *testing.T) {
 	assert.ErrorIs(t, m.replies["expired"].Err, os.ErrDeadlineExceeded)
 }
 
+// If the release went first, the acquire would leave a key behind.
+func TestTakeKeepsAReleaseBehindItsAcquire(t *testing.T) {
+	m := newManualMaster()
+	m.send(Request{Name: "acquire", Op: OpAcquire, Timeout: time.Second})
+	m.send(Request{Name: "release", Op: OpRelease, Timeout: time.Second})
+
+	batch, _ := m.ready[0].Take()
+
+	assert.Equal(t, []string{"acquire", "release"}, namesIn(batch))
+}
+
+// A late reply shows the client where its attempt has left a key.
+func TestSettleDeliversAReplyThatComesAfterItsTimeout(t *testing.T) {
+	m := newManualMaster()
+	m.send(Request{Name: "late", Timeout: time.Second})
+	batch, _ := m.ready[0].Take()
+	batch[0].Reply = Reply{Status: Done}
+	m.clock.Advance(2 * time.Second)
+
+	m.ready[0].Settle()
+
+	assert.Equal(t, Done, m.replies["late"].Status)
+}
+
 // The master takes no batch. The third call is sent after 4 s, when only the first has timed out.
 func TestSendFailsTimedOutCallsToAStalledMaster(t *testing.T) {
 	m := newManualMaster()

@@ -208,3 +208,16 @@ func TestTryAcquireRetriesItsMinimumHoldWhileTheFirstLeaseLasts(t *testing.T) {
 		assert.Greater(s, l.Remaining(), usualTTL, "the hold must lengthen the lease")
 	})
 }
+
+// A master may have renewed the key as soon as the request was sent.
+func TestExtendCountsTheLeaseFromItsRequest(t *testing.T) {
+	const trip = 80 * ms
+	onThreeMasters(t, seeds(1), func(s *situation) {
+		l := s.mustAcquire(s.clientAt(trip), plan.Writer, redlock.WithDriftFactor(0.001))
+		time.Sleep(second)
+
+		require.NoError(s, l.Extend(s.ctx))
+
+		assert.LessOrEqual(s, l.Remaining(), usualTTL-trip/2)
+	})
+}
