@@ -22,18 +22,21 @@ import (
 // root is the repository's root folder.
 const root = "../../.."
 
-func TestMutantsForHuntApplyToTheSource(t *testing.T) {
-	assert.NotEmpty(t, overlayForHunt(t))
+func TestGoMutantsApplyToTheSource(t *testing.T) {
+	_, err := mutants.ApplySwitched(root, mutants.ForGo()...)
+	require.NoError(t, err)
+
+	seen := map[string]bool{}
+	tests := testIndex{}
+	for _, m := range mutants.ForGo() {
+		assert.False(t, seen[m.Name], "two mutants are named %s", m.Name)
+		seen[m.Name] = true
+		tests.folderOf(t, m)
+	}
 }
 
 func TestMutantsForJudgesApplyToTheSource(t *testing.T) {
 	assert.NotEmpty(t, overlayForJudges(t))
-}
-
-func TestMutantsForNamedTestsApplyToTheSource(t *testing.T) {
-	_, err := mutants.ApplySwitched(root, slices.Concat(mutants.ForJobs(), mutants.ForOverload(), mutants.ForRelays())...)
-
-	require.NoError(t, err)
 }
 
 func TestLuaMutantsApplyToTheScripts(t *testing.T) {
@@ -42,7 +45,7 @@ func TestLuaMutantsApplyToTheScripts(t *testing.T) {
 	require.NotEmpty(t, all)
 
 	seen := map[string]bool{}
-	tests := map[string][]string{} // by folder
+	tests := testIndex{}
 	for _, m := range all {
 		assert.False(t, seen[m.Name], "two mutants are named %s", m.Name)
 		seen[m.Name] = true
@@ -51,13 +54,33 @@ func TestLuaMutantsApplyToTheScripts(t *testing.T) {
 
 		dir := m.Package.Dir
 		if tests[dir] == nil {
-			tests[dir] = quickTests(t, filepath.Join(root, dir))
 			_, err := m.Package.Overlay(root)
 			require.NoError(t, err)
 		}
-		function, _, _ := strings.Cut(m.Test, "/")
-		assert.True(t, slices.Contains(tests[dir], function), "%s: %s has no quick test %s", m.Name, dir, function)
+		assert.True(t, tests.has(t, dir, m.Test), "%s: %s has no quick test %s", m.Name, dir, m.Test)
 	}
+}
+
+// A testIndex caches the names of each folder's quick tests.
+type testIndex map[string][]string
+
+// has reports whether dir has a quick test, or the test function of a subtest.
+func (index testIndex) has(t *testing.T, dir, test string) bool {
+	t.Helper()
+	function, _, _ := strings.Cut(test, "/")
+	if index[dir] == nil {
+		index[dir] = quickTests(t, filepath.Join(root, dir))
+	}
+	return slices.Contains(index[dir], function)
+}
+
+// folderOf returns the folder of the quick test that m names.
+func (index testIndex) folderOf(t *testing.T, m mutants.Mutant) string {
+	t.Helper()
+	folders := []string{m.Package, "redlock", "redlock/internal/simtest", "internal/transport", "chaos"}
+	i := slices.IndexFunc(folders, func(dir string) bool { return index.has(t, dir, m.Caught) })
+	require.GreaterOrEqual(t, i, 0, "%s: none of %v has a quick test %s", m.Name, folders, m.Caught)
+	return folders[i]
 }
 
 var testFunction = regexp.MustCompile(`(?m)^func (Test\w+)\(`)
@@ -75,14 +98,6 @@ func quickTests(t *testing.T, dir string) (names []string) {
 		}
 	}
 	return names
-}
-
-// overlayForHunt returns the source with all mutants of all.txt, each behind its switch.
-func overlayForHunt(t *testing.T) mutants.Overlay {
-	t.Helper()
-	overlay, err := mutants.ApplySwitched(root, mutants.All()...)
-	require.NoError(t, err)
-	return overlay
 }
 
 // overlayForJudges returns the source with all mutants of judges.txt, each behind its switch. A

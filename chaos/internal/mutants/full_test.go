@@ -14,12 +14,6 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/mutants"
 )
 
-// The search that catches the mutants must raise no false alarm for the unmodified client.
-func TestFullHuntFindsNothingInTheClient(t *testing.T) {
-	const schedules = 2500
-	assertHuntFindsNothing(t, buildHunt(t), schedules)
-}
-
 // searchFor returns the arguments that run simtest's search with only the checker that must catch m,
 // and a regular expression for that checker's failure.
 func searchFor(m mutants.Mutant) (args []string, failure string) {
@@ -39,9 +33,7 @@ func searchFor(m mutants.Mutant) (args []string, failure string) {
 // A judge is one of simtest's checkers. A checker that cannot fail proves nothing, so each must catch
 // a deliberate bug without the help of the others.
 func TestFullEachJudgeCatchesItsMutant(t *testing.T) {
-	overlay := overlayForJudges(t)
-	overlay[simtest+"/mutant_test.go"] = activationFile("simtest")
-	binary, err := overlay.BuildTest(t.Context(), simtest, t.TempDir())
+	binary, err := overlayForJudges(t).BuildTest(t.Context(), simtest, t.TempDir())
 	require.NoError(t, err)
 
 	for _, m := range mutants.ForJudges() {

@@ -12,18 +12,12 @@ type Mutant struct {
 	About   string // one-line description of the bug
 	Package string // package folder, relative to the module root
 	Patch   string // see the package documentation for the format
-	Caught  string // the chaos/internal/mutants/hunt property, or the checker, that catches it
-	// Search names the hunt search to run, for a bug too rare to be found quickly by cycling
-	// through all of them.
-	Search string
+	Caught  string // the test or the checker that catches it
 }
 
 var (
-	//go:embed all.txt
-	forHunt string
-
-	//go:embed judges.txt
-	forJudges string
+	//go:embed client.txt
+	forClient string
 
 	//go:embed jobs.txt
 	forJobs string
@@ -33,31 +27,26 @@ var (
 
 	//go:embed overload.txt
 	forOverload string
+
+	//go:embed judges.txt
+	forJudges string
 )
 
-// All returns the mutants listed in all.txt.
-func All() []Mutant { return parse(forHunt) }
-
-// ForJobs returns the mutants listed in jobs.txt. Their Caught field names a test of package redlock.
-func ForJobs() []Mutant { return parse(forJobs) }
-
-// ForRelays returns the mutants listed in relays.txt. Their Caught field names a test in
-// redlock/internal/simtest.
-func ForRelays() []Mutant { return parse(forRelays) }
-
-// ForOverload returns the mutants listed in overload.txt. Their Caught field names a test of package redlock.
-func ForOverload() []Mutant { return parse(forOverload) }
+// ForGo returns the mutants of Go code whose Caught field names a test.
+func ForGo() []Mutant {
+	return slices.Concat(parse(forClient), parse(forJobs), parse(forOverload), parse(forRelays))
+}
 
 // ForJudges returns the mutants listed in judges.txt. Their Caught field names a checker in
 // redlock/internal/simtest. Several checkers may share a mutant.
 func ForJudges() []Mutant {
 	all := parse(forJudges)
-	known := slices.Concat(All(), ForRelays(), ForOverload(), all)
+	known := slices.Concat(ForGo(), all)
 	for i, m := range all {
 		// An entry without a patch refers to the first mutant of that name.
 		if m.Patch == "" {
 			all[i] = known[slices.IndexFunc(known, func(other Mutant) bool { return other.Name == m.Name })]
-			all[i].Caught, all[i].Search = m.Caught, ""
+			all[i].Caught = m.Caught
 		}
 	}
 	return all
@@ -74,9 +63,8 @@ func parse(list string) (all []Mutant) {
 		title, rest, _ := strings.Cut(entry, "\n")
 		m.Name, m.About, _ = strings.Cut(title, ": ")
 		rest, m.Patch, _ = strings.Cut(rest, "\n")
-		m.Package, rest, _ = strings.Cut(rest, "caught by ")
+		m.Package, m.Caught, _ = strings.Cut(rest, "caught by ")
 		m.Package = strings.TrimSuffix(m.Package, ", ")
-		m.Caught, m.Search, _ = strings.Cut(rest, " in ")
 		all = append(all, m)
 	}
 	return all

@@ -35,8 +35,6 @@ type link struct {
 	loseReply    bool
 	breaks       bool // break the connection during the next reply
 	broke        int  // number of connections broken that way
-
-	auditor Auditor // may be nil
 }
 
 // An exchange is one round trip: a batch of requests or a function call, and its reply.
@@ -215,4 +213,12 @@ func (l *link) loses(once *bool) bool {
 	lost := l.blocked() || *once
 	*once = false
 	return lost
+}
+
+// run executes r on the master, unless that refuses writes.
+func (l *link) run(r *transport.Request, now time.Time) transport.Reply {
+	if l.master.refusesWrites() {
+		return transport.Reply{Err: errNoReplicas}
+	}
+	return l.master.store.Run(r, now)
 }

@@ -2,6 +2,7 @@
 // of the chaos harness, and the client imports it only where its sources are mutated.
 package active
 
-// Mutant is the name of the enabled mutant, or empty for none. It is set once, before anything
-// runs.
-var Mutant string
+import "os"
+
+// Mutant is the name of the enabled mutant, or empty for none.
+var Mutant = os.Getenv("MUTANT")

@@ -5,8 +5,7 @@ import (
 	"strings"
 )
 
-// These environment variables hold the text of a Lua file, and the text that replaces it. Scripts
-// are assembled while packages initialize, which is before a test could set [Mutant].
+// These environment variables hold the text of a Lua file, and the text that replaces it.
 const (
 	OriginalVar = "MUTANT_LUA_ORIGINAL"
 	MutatedVar  = "MUTANT_LUA_MUTATED"
