@@ -293,7 +293,7 @@ func TestREADMEHasTheTableAndTheGoldenSentences(t *testing.T) {
 				require.NoError(t, os.WriteFile(path, []byte(strings.Replace(text, got, want, 1)), 0o644))
 				return
 			}
-			assert.Equal(t, want, got, "the sentences around the tables in %s come from answer.go and overview.go; "+
+			assert.Equal(t, want, got, "the sentences around the tables in %s come from answer.go and overview_prose.go; "+
 				"edit them there, and run go test ./chaos/internal/report -run Golden -update", path)
 		})
 	}

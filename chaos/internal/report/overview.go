@@ -2,7 +2,6 @@ package report
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -49,152 +48,6 @@ type overviewCell struct {
 
 const unexpectedMark, bareMajorityMark = "!", "*"
 
-// A footnote explains a term or a mark in the overview table.
-type footnote struct {
-	Text     string // for the terminal, where the table and the advice must fit one screen
-	markdown string // optional longer version
-}
-
-// noteMarkup matches a Markdown link, whose text it captures, or a mark for emphasis or code.
-var noteMarkup = regexp.MustCompile("\\[(.*?)\\]\\(.*?\\)|[*`]")
-
-func withoutMarkup(markdown string) string { return noteMarkup.ReplaceAllString(markdown, "$1") }
-
-// tableAbout precedes the table.
-const tableAbout = "The first five rows are Kleppmann's scenarios. LOST means that one client overwrote the other's " +
-	"update, and safe means that these runs lost none, which is not a proof."
-
-// addedToken is in Markdown, and also appears in the HTML report.
-const addedToken = "The published Redlock algorithm has no token, so quorumlock " +
-	"[adds one](docs/design/proofs/tokens.md#the-idea), which a majority of the masters record with the lock."
-
-var (
-	fencingNote = footnote{
-		Text: "Fencing gives each holder a larger token, and the database refuses stale ones.",
-		markdown: "With *fencing*, each holder gets a larger number than the last, its *token*. A guard in the " +
-			"database records the token, and then refuses reads and writes with a smaller one. " +
-			addedToken,
-	}
-	unexpectedNote = footnote{Text: unexpectedMark + " This result was NOT expected."}
-)
-
-// A tokenNote says what fencing did in the row in which two holders get the same token. The zero
-// value says nothing.
-type tokenNote struct {
-	Result string // shown in bold
-	footnote
-}
-
-var (
-	sameTokenRefused = tokenNote{
-		Result: "Fencing also holds if two holders get the same token.",
-		Text: "Data loss after a wrong clock can cause that. The database then accepts only the first to use the token, " +
-			"which may refuse the rightful holder. A bare token, sent without its holder, lacks this protection (SCENARIO=bare-token).",
-		markdown: "After data loss, as in a restart or a failover, tokens rely on the server's clock, so a wrong clock can repeat one. " +
-			"The guard therefore also records which holder used a token first, and refuses any other, even the rightful one. " +
-			"It finds the holder in the lock's context. With any other context, the token is *bare*, and " +
-			"[the guard accepts both holders](docs/design/proofs/tokens.md#what-remains).",
-	}
-
-	// sameTokenAccepted describes stored results whose clients sent no holders.
-	sameTokenAccepted = tokenNote{
-		Result: "In this run, fencing failed when data loss followed a wrong clock.",
-		Text: "After data loss, tokens rely on the clock, so a wrong clock can repeat one. " +
-			"This run's clients sent bare tokens, without a holder, so the database accepted both.",
-	}
-)
-
-// tokenNote returns the note that the run supports.
-func (r Results) tokenNote() tokenNote {
-	lostWithBareTokens := slices.ContainsFunc(r.Cells, func(c Cell) bool {
-		return c.inOverview() && c.predatesHolders() && c.corrupted()
-	})
-	switch {
-	case lostWithBareTokens:
-		return sameTokenAccepted
-	case r.always(Cell.held, chaos.GuardReadsWrites, wrongClockThenLoss) && r.repeatsTokens():
-		return sameTokenRefused
-	}
-	return tokenNote{}
-}
-
-// repeatsTokens reports whether the table's Redlock is one whose tokens repeat after a wrong clock
-// and data loss. With four or six masters, for example, they do not.
-func (r Results) repeatsTokens() bool {
-	redlock, _ := schemes.ByName(r.sizedName(fiveMasters))
-	return redlock.MayRepeatTokens(chaos.GuardReadsWrites)
-}
-
-// bareMajorityNote explains the mark in both tables. In Markdown, only the first table has the mark.
-func bareMajorityNote(scheme string) footnote {
-	condition := "contention or an outage left the lock " + onBareMajority(scheme) + " servers."
-	return footnote{
-		Text:     bareMajorityMark + " Lost only if " + condition,
-		markdown: asteriskEscaper.Replace(bareMajorityMark) + " Only if " + condition,
-	}
-}
-
-func onBareMajority(scheme string) string {
-	redlock, _ := schemes.ByName(scheme)
-	return fmt.Sprintf("on just %d of the %d", redlock.Quorum(), redlock.Masters)
-}
-
-// aboutOneRedis keeps readers from taking the columns for one Redis for their own SET NX lock. If
-// the run supports it, it also explains the only row that is safe without fencing.
-func (r Results) aboutOneRedis() string {
-	plainLockFails := r.liveCell(pauseInAcquire, plainLock, chaos.NoGuard).corrupted()
-	check := "A pause while acquiring is safe because of Redlock's elapsed-time check" +
-		textIf(plainLockFails, ", which a plain SET NX lock lacks") + "."
-	return english.Sentences(`"One Redis" is quorumlock on one server.`,
-		textIf(r.always(Cell.held, chaos.NoGuard, pauseInAcquire), check))
-}
-
-const pauseInAcquire = "pause-in-acquire"
-
-// aboutPublished says that the unguarded results are the algorithm's, and not only quorumlock's. It
-// returns "" unless both locks had the same result in every scenario of the tables, except for a
-// difference that restartNote describes.
-func (r Results) aboutPublished() string {
-	differs := r.delayHelps() && r.publishedBreaksAtRestart()
-	same := every(overview.Scenarios(), func(scenario string) bool {
-		if scenario == overview.EmptyRestart && r.delayHelps() {
-			return differs
-		}
-		published := r.cellOrSimulated(scenario, r.sizedName(publishedLock), chaos.NoGuard)
-		ours := r.cellOrSimulated(scenario, r.sizedName(fiveMasters), chaos.NoGuard)
-		return published.decided() && published.overviewText() == ours.overviewText()
-	})
-	if differs {
-		return textIf(same, `Restarts aside, the published algorithm matched "Redlock, lock alone".`)
-	}
-	return textIf(same, `The published algorithm gave the same results as "Redlock, lock alone".`)
-}
-
-// delayHelps reports whether the lock survived a restart only because the empty master had no vote.
-// That is not so in stored results whose client counted every vote, or if quorums share two masters.
-func (r Results) delayHelps() bool {
-	c := r.cellOrSimulated(overview.EmptyRestart, r.sizedName(fiveMasters), chaos.NoGuard)
-	return c.held() && c.quorumsMayShareOneMaster()
-}
-
-func (r Results) publishedBreaksAtRestart() bool {
-	return r.cellOrSimulated(overview.EmptyRestart, r.sizedName(publishedLock), chaos.NoGuard).corrupted()
-}
-
-// restartNote explains the row in which a server restarts empty.
-func (r Results) restartNote() footnote {
-	breaks := r.publishedBreaksAtRestart()
-	return footnote{
-		Text: english.Sentences(textIf(breaks, "Redlock as published breaks if a server restarts empty."),
-			"quorumlock gives a restarted server no vote for one lease. It still breaks after a failover or FLUSHALL,",
-			"or in a new process after all servers, or its one Redis, have restarted empty."),
-		markdown: english.Sentences(textIf(breaks, "Redlock as published loses an update if a server restarts empty, as Kleppmann says."),
-			"quorumlock gives a server no vote for one lease after it restarts without an append-only file, or evicts keys.",
-			"It still breaks if it sees no sign of the loss: after a failover, `FLUSHALL` or a restore from a backup, or in a new process",
-			"after all servers have restarted empty. That last case is the LOST for one Redis."),
-	}
-}
-
 // heldOnAllRow returns the row about data loss on one server while the holder has all servers.
 // Stored results may have an empty restart instead of FLUSHALL.
 func (r Results) heldOnAllRow() overview.Row {
@@ -215,11 +68,6 @@ func isHeldOnAll(scenario string) bool {
 
 // Uncommon cell results. The table explains them only if they appear.
 const broke, noResult = "BROKE", "no result"
-
-var rareResultNotes = map[string]string{
-	broke:    broke + " means two holders or a wrong token, but no lost update in this run.",
-	noResult: `"` + noResult + `" means that the run was inconclusive, as on a busy machine.`,
-}
 
 // overview returns the overview table for a terminal or a phone.
 func (r Results) overview() overviewTable { return r.newOverview(false) }
