@@ -83,5 +83,5 @@ func TestExamineStaysWithinALowConnectionLimit(t *testing.T) {
 	health := examine(t, master.Addr())
 
 	assertUsable(t, health)
-	assert.NotContains(t, findingCodes(health), diagnosis.FindingUntriedAddress, "warnings: %q", health.Warnings)
+	assert.NotContains(t, findingCodes(health), diagnosis.FindingUntriedAddress, "findings: %v", health.Findings)
 }

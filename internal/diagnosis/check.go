@@ -38,7 +38,6 @@ type MasterHealth struct {
 	Managed         bool          // CONFIG is hidden from all users, as on most managed services
 	Findings        []Finding     // all problems found
 	Errors          []error       // findings that make the master unfit or unavailable
-	Warnings        []string      // messages of the remaining findings
 
 	// Address and Sentinels are set for a URL with master_name. Address is the current master's
 	// address, and Sentinels maps each Sentinel in the URL to a human-readable summary of its
@@ -133,7 +132,7 @@ func unanswered(server *transport.Redis, s *Config) MasterHealth {
 	return m
 }
 
-// conclude adds the findings that involve multiple masters and fills in Errors and Warnings.
+// conclude adds the findings that involve multiple masters and fills in Errors.
 func (h *Health) conclude(s *Config) {
 	for i := range h.Masters {
 		for earlier := range i {

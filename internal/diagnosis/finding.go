@@ -204,7 +204,7 @@ func (m *MasterHealth) errorf(format string, args ...any) error {
 	return transport.RedactError(dial.WithoutAddress(fmt.Errorf(format, args...), m.Node))
 }
 
-// summarize sets Errors and Warnings from the findings.
+// summarize sets Errors from the findings.
 func (m *MasterHealth) summarize() {
 	findings := m.Findings
 	m.Findings = nil
@@ -213,12 +213,10 @@ func (m *MasterHealth) summarize() {
 	}
 }
 
-// Add appends f to Findings and, depending on its severity, to Errors or Warnings.
+// Add appends f to Findings and, unless it is only a warning, to Errors.
 func (m *MasterHealth) Add(f Finding) {
 	m.Findings = append(m.Findings, f)
-	if f.Code.Severity() == Warning {
-		m.Warnings = append(m.Warnings, f.Error())
-	} else {
+	if f.Code.Severity() != Warning {
 		m.Errors = append(m.Errors, f)
 	}
 }

@@ -182,7 +182,7 @@ func TestExamineWarnsOfAWrongClock(t *testing.T) {
 
 			assertUsable(t, health)
 			warned := slices.Contains(findingCodes(health), diagnosis.FindingClock)
-			assert.Equal(t, tt.wantWarning, warned, "offset %v, warnings %q", health.ClockOffset, health.Warnings)
+			assert.Equal(t, tt.wantWarning, warned, "offset %v, findings %v", health.ClockOffset, health.Findings)
 		})
 	}
 }
