@@ -52,7 +52,12 @@ func TestFileOpensStoredFiles(t *testing.T) {
 }
 
 func TestCommandOpensStoredListsOfMasters(t *testing.T) {
-	quorums := map[string]int{"fb673cdd-urls.txt": 2, "e6305d55-quorum.txt": 3}
+	quorums := map[string]int{
+		"fb673cdd-urls.txt":         2,
+		"e6305d55-quorum.txt":       3,
+		"a02e3b6e-yaml.txt":         2,
+		"a02e3b6e-quoted-array.txt": 3,
+	}
 	all := takeMasters(t)
 	command := buildCheckout(t, "./cmd/redlock") + "/redlock"
 	addresses := map[string]string{}

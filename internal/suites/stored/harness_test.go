@@ -82,6 +82,7 @@ var planChecks = map[string][]string{
 	// The masters show no sign of these losses, so the delay after a loss must not hide the breaks.
 	"d6d566e3-data-loss.txt":     {"LOST UPDATE", "LOST UPDATE"},
 	"7710b45c-reported-loss.txt": {"restarts empty, without an append-only file", "evicts every key"},
+	"64eaa43a-callers.txt":       {"1d acquires the lock"},
 	"42a67647-bare.txt":          {"lock redlock-one, fault bare-token, guard reads+writes, workload counter"},
 }
 
