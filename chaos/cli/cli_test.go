@@ -259,7 +259,7 @@ func TestInterruptedRunKeepsItsResults(t *testing.T) {
 
 	// One run was planned for each of the four guards. The number of finished runs varies, because later runs can
 	// overtake a first run that stalls.
-	assert.Contains(t, printed.String(), fmt.Sprintf("the harness stopped after %d of 4 runs", len(results.Cells)))
+	assert.Contains(t, printed.String(), fmt.Sprintf("the harness stopped after %d of 4 combinations", len(results.Cells)))
 }
 
 func TestExitWithDescribesUnexpectedResults(t *testing.T) {

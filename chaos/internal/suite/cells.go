@@ -62,7 +62,7 @@ func (sel selection) runAll(ctx context.Context, w io.Writer, pool *masters.Pool
 		}
 		defer sel.startProgress(w, func(took time.Duration) string {
 			n := done.Load()
-			return fmt.Sprintf("%d of %d runs done, about %s left%s",
+			return fmt.Sprintf("%d of %d combinations done%s%s",
 				n, len(runs), progress.Left(took, n, int64(len(runs))), ending)
 		})()
 	}

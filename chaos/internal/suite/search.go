@@ -84,13 +84,13 @@ func (s Search) Run(ctx context.Context, w io.Writer, cells []sim.Cell, record *
 	defer progress.Start(w, func(took time.Duration) string {
 		left := progress.Left(took, state.Done.Load(), state.Work.Load())
 		if s.step != "" {
-			return fmt.Sprintf("%ssearched %d simulated runs, about %s left in this step", s.step, state.Schedules.Load(), left)
+			return fmt.Sprintf("%ssearched %d simulated runs%s in this step", s.step, state.Schedules.Load(), left)
 		}
 		fault := "all faults"
 		if now := state.Fault.Load(); now != nil {
 			fault = *now
 		}
-		return fmt.Sprintf("searching %s: %d schedules, about %s left", fault, state.Schedules.Load(), left)
+		return fmt.Sprintf("searching %s: %d schedules%s", fault, state.Schedules.Load(), left)
 	})()
 	searched := 0
 	for cell, found := range sim.SearchAll(ctx, cells, budget, &state) {

@@ -41,10 +41,12 @@ func OnTerminal(w io.Writer) bool {
 	return err == nil && info.Mode()&os.ModeCharDevice != 0
 }
 
-// Left estimates the time remaining, given how long it took to complete done out of all steps.
+// Left returns a clause such as ", about 5s left", given how long it took to complete done out of all
+// steps. It returns "" until the first step is done.
 func Left(took time.Duration, done, all int64) string {
 	if done == 0 {
-		return "?"
+		return ""
 	}
-	return (took * time.Duration(all-done) / time.Duration(done)).Round(time.Second).String()
+	left := took * time.Duration(all-done) / time.Duration(done)
+	return fmt.Sprintf(", about %v left", left.Round(time.Second))
 }
