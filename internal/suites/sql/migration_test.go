@@ -24,15 +24,15 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
-// migrationSteps returns the part of the changelog that has the statements for the database.
+// migrationSteps returns the part of the upgrade guide that has the statements for the database.
 func migrationSteps(t *testing.T) testenv.Page {
-	return testenv.ReadPage(t, "../../../CHANGELOG.md").Section("Migrate the database")
+	return testenv.ReadPage(t, "../../../docs/upgrading/6056b9a4.md").Section("Migrate the database")
 }
 
 // withoutHolders is the last release whose guards had no holder column.
 const withoutHolders = "d6d566e3"
 
-// A program of that release increments a total throughout the changelog's upgrade and its
+// A program of that release increments a total throughout the guide's upgrade and its
 // rollback. No lock keeps it and the test apart, so only the guard prevents a lost update.
 func TestMigrationAddsTheHolderBesideAReleaseWithoutIt(t *testing.T) {
 	t.Parallel()
@@ -159,7 +159,7 @@ func attempt(d database, increment func(database, redlock.Token) error) error {
 func testMigration(d database, old *counter, migration string, increment func(database, redlock.Token) error) {
 	old.await(d, rounds)
 
-	// The new release fails until the operator has run the changelog's statement, which its error repeats.
+	// The new release fails until the operator has run the guide's statement, which its error repeats.
 	require.Equal(d, migration, d.migrationIn(attempt(d, increment)))
 	old.await(d, rounds)
 	require.Equal(d, migration, d.migrationIn(attempt(d, increment)))
