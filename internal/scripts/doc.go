@@ -19,6 +19,7 @@
 //	compose         make up and make down
 //	await-masters   make up
 //	modules         lists the nested modules
+//	lines           counts the source, for CONTRIBUTING.md
 //	tool            runs a linter, or another tool of internal/testing/tools/go.mod
 //	progress        shows that a silent command is still running
 //
