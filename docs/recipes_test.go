@@ -77,8 +77,8 @@ func TestRefreshCatalogDoesNotTakeItsOwnFailureForASkip(t *testing.T) {
 	})
 }
 
-// refillFromREADME has the README's example of Do.
-func refillFromREADME(ctx context.Context, locks *redlock.Client, item string, refillIfMissing func(context.Context, string) error) error {
+// refill has the example of Do in package redlock's comment.
+func refill(ctx context.Context, locks *redlock.Client, item string, refillIfMissing func(context.Context, string) error) error {
 	return locks.Do(ctx, "lock:refill:"+item, func(ctx context.Context, _ *redlock.Lock) error {
 		return refillIfMissing(ctx, item) // the previous holder may have refilled it
 	}, redlock.WithMaxWait(5*time.Second)) // bounds the wait for the lock; keep it well below ctx's deadline
@@ -99,7 +99,7 @@ func TestRefillRunsOnceForConcurrentCallers(t *testing.T) {
 		var callers sync.WaitGroup
 		for range 3 {
 			instance := locks.NewClient()
-			callers.Go(func() { assert.NoError(t, refillFromREADME(t.Context(), instance, "mug", refillIfMissing)) })
+			callers.Go(func() { assert.NoError(t, refill(t.Context(), instance, "mug", refillIfMissing)) })
 		}
 		callers.Wait()
 
@@ -107,7 +107,7 @@ func TestRefillRunsOnceForConcurrentCallers(t *testing.T) {
 	})
 }
 
-// reportFromREADME has the README's first example, after the lines that connect.
+// reportFromREADME has the README's example of Cron.
 func reportFromREADME(
 	ctx context.Context, locks *redlock.Client, sendReport func(context.Context, time.Time) error,
 ) error {

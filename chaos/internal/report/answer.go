@@ -67,9 +67,11 @@ func (r Results) recommendations() (all []recommendation) {
 		})
 	}
 	if r.onlyRedlockStaysAvailable() {
+		const mustContinue = "If locking must continue while a server is down,"
 		all = append(all, recommendation{
-			Case:   "If locking must continue while a server is down,",
+			Case:   mustContinue,
 			Advice: "use Redlock. Three masters tolerate one server down, and five tolerate two.",
+			brief:  mustContinue + " use Redlock.",
 		})
 	}
 	if failed := r.unexpectedCorruption(); len(failed) > 0 {

@@ -313,7 +313,7 @@ func TestOverviewCreditsTheElapsedTimeCheckOnlyIfTheRunShowsIt(t *testing.T) {
 			needed := c.Guard == chaos.NoGuard && c.Scheme != publishedLock
 
 			for _, r := range []Results{withoutCell(all, i), withFlippedCell(all, i)} {
-				for _, text := range []string{r.overviewMarkdown(), pageBody(t, r, nil)} {
+				for _, text := range []string{render(t, r.Markdown), pageBody(t, r, nil)} {
 					assert.Contains(t, text, `"One Redis" is quorumlock on one server.`)
 					assertContainsIff(t, !needed || c.Scheme == plainLock, text, "is safe because of Redlock")
 					assertContainsIff(t, !needed, text, "a plain SET NX lock lacks")

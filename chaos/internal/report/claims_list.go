@@ -390,5 +390,5 @@ func questions() []question {
 }
 
 // delayFinding is omitted for stored results whose client counted every vote.
-const delayFinding = "This project's client gave that master no vote. It still broke where it saw no sign of the loss: " +
+const delayFinding = "This project's client gave that master no vote. It still broke after losses that it does not detect: " +
 	"after FLUSHALL or a restore from a backup, and in a new process after all masters had restarted. "

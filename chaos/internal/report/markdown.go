@@ -23,7 +23,8 @@ func (r Results) Markdown(w io.Writer) error {
 		d.section(true, "# Results: what ran", r.caveats(), bullets(r.scope()))
 		r.addTables(&d)
 	case r.Table == nil:
-		d.section(true, "# Results", r.caveats(), r.overviewMarkdown(), r.otherLocksNote(), r.evidence())
+		d.section(true, "# Results", r.caveats(), r.overviewMarkdown())
+		r.addExceptions(&d)
 		r.addTables(&d)
 	default:
 		r.addShortAnswer(&d)
@@ -34,8 +35,8 @@ func (r Results) Markdown(w io.Writer) error {
 // addShortAnswer adds a summary about two screens long. The run must be complete and have an odds
 // table.
 func (r Results) addShortAnswer(d *document) {
-	d.section(true, "# Redlock or one Redis?", r.caveats(), r.overviewMarkdown(),
-		picturesAbout, picturesMarkdown, r.otherLocksNote(), r.evidence())
+	d.section(true, "# Redlock or one Redis?", r.caveats(), r.overviewMarkdown(), picturesAbout, picturesMarkdown)
+	r.addExceptions(d)
 	right := r.dispute().Summary()
 	d.section(len(right) > 0, "## Who was right?", disputeAbout, bullets(right),
 		"[claims.md](docs/results/claims.md) has the result for each of their claims.")
@@ -59,14 +60,12 @@ func (r Results) overviewMarkdown() string {
 		table = append(table, row.texts())
 	}
 	var d document
-	d.paragraphs(bold(r.conclusion()), fencingNote.markdown, tableAbout, asteriskEscaper.Replace(markdown(table)))
+	d.paragraphs(bold(r.conclusion()), english.Sentences(fencingNote.markdown, tableAbout), asteriskEscaper.Replace(markdown(table)))
 	for _, note := range t.Notes {
 		d.paragraphs(cmp.Or(note.markdown, asteriskEscaper.Replace(note.Text)))
 	}
-	d.paragraphs(t.Restart.markdown)
-	d.paragraphs(english.Sentences(bold(t.Tokens.Result), cmp.Or(t.Tokens.markdown, t.Tokens.Text)))
-	d.paragraphs(r.aboutOneRedis())
-	d.paragraphs(markdown(t.questionTexts()))
+	d.paragraphs(english.Sentences(r.restartSummary(), exceptionsLink))
+	d.paragraphs(markdown(t.questionTexts()), throughputNote)
 	var advice []string
 	for _, a := range r.recommendations() {
 		advice = append(advice, english.Sentences(bold(a.Case), a.Advice))
@@ -75,8 +74,18 @@ func (r Results) overviewMarkdown() string {
 	return strings.TrimSuffix(d.String(), "\n")
 }
 
-// otherLocksNote says how far the overview table applies to other Redis locks. It is not part of
-// overviewMarkdown, so that it stays out of the README.
+const exceptionsLink = "See also [the exceptions](RESULTS.md#exceptions)."
+
+// addExceptions adds what the overview table leaves out. It is not part of overviewMarkdown, so that it
+// stays out of the README.
+func (r Results) addExceptions(d *document) {
+	t := r.wideOverview()
+	tokens := english.Sentences(bold(t.Tokens.Result), cmp.Or(t.Tokens.markdown, t.Tokens.Text))
+	d.section(true, "## Exceptions", t.Restart.markdown, addedToken, tokens, r.aboutOneRedis(),
+		r.otherLocksNote(), r.evidence())
+}
+
+// otherLocksNote says how far the overview table applies to other Redis locks.
 func (r Results) otherLocksNote() string {
 	const plainCounter = "A token from a plain INCR counter can repeat after data loss alone."
 	return english.Sentences(r.aboutPublished(), textIf(r.tokenNote().Result != "", plainCounter))

@@ -31,7 +31,7 @@ type overviewTable struct {
 	// Remarks follow both tables in the HTML report, so that they push neither off a phone's screen.
 	Remarks []string
 
-	wide bool // an answer has room for its exception, and needs no footnote
+	wide bool // an answer has room to spell out its exception
 }
 
 type overviewRow struct {
@@ -154,7 +154,10 @@ func (t *overviewTable) newCell(r Results, row overview.Row, column overview.Col
 	switch {
 	case yesHasException && t.wide:
 		cell.Text += ", unless it was " + onBareMajority(c.Scheme)
-	case yesHasException, lostOnBareMajority:
+	case yesHasException:
+		redlock, _ := schemes.ByName(c.Scheme)
+		cell.Text += fmt.Sprint(", unless on just ", redlock.Quorum())
+	case lostOnBareMajority:
 		annotate(bareMajorityMark, bareMajorityNote(c.Scheme))
 	}
 	if c.decided() && !c.AsExpected() {
@@ -218,7 +221,12 @@ func (t overviewTable) questionTexts() [][]string {
 	for _, row := range t.Questions {
 		table = append(table, row.texts())
 	}
-	return table
+	return append(table, t.Cost())
+}
+
+// Cost returns the last row of the second table, heading first.
+func (t overviewTable) Cost() []string {
+	return []string{"How many servers do I need?", "1", fmt.Sprint(t.Masters)}
 }
 
 // numberWord formats n as a word if it is less than ten, and as digits otherwise.

@@ -25,8 +25,11 @@ var noteMarkup = regexp.MustCompile("\\[(.*?)\\]\\(.*?\\)|[*`]")
 func withoutMarkup(markdown string) string { return noteMarkup.ReplaceAllString(markdown, "$1") }
 
 // tableAbout precedes the table.
-const tableAbout = "The first five rows are Kleppmann's scenarios. LOST means that one client overwrote the other's " +
-	"update, and safe means that these runs lost none, which is not a proof."
+const tableAbout = "The first five rows are Kleppmann's scenarios. LOST means that a client overwrote another's " +
+	"update. A safe run lost none, but is not a proof."
+
+// throughputNote follows the second table in Markdown.
+const throughputNote = "[speed.md](docs/results/speed.md#results) has the measured throughput of both."
 
 // addedToken is in Markdown, and also appears in the HTML report.
 const addedToken = "The published Redlock algorithm has no token, so quorumlock " +
@@ -35,9 +38,8 @@ const addedToken = "The published Redlock algorithm has no token, so quorumlock 
 var (
 	fencingNote = footnote{
 		Text: "Fencing gives each holder a larger token, and the database refuses stale ones.",
-		markdown: "With *fencing*, each holder gets a larger number than the last, its *token*. A guard in the " +
-			"database records the token, and then refuses reads and writes with a smaller one. " +
-			addedToken,
+		markdown: "With *fencing*, each holder gets a larger number than the last, its *token*, and a guard in the " +
+			"database refuses reads and writes with a smaller one.",
 	}
 	unexpectedNote = footnote{Text: unexpectedMark + " This result was NOT expected."}
 )
@@ -89,7 +91,7 @@ func (r Results) repeatsTokens() bool {
 	return redlock.MayRepeatTokens(chaos.GuardReadsWrites)
 }
 
-// bareMajorityNote explains the mark in both tables. In Markdown, only the first table has the mark.
+// bareMajorityNote explains the mark in the first table.
 func bareMajorityNote(scheme string) footnote {
 	condition := "contention or an outage left the lock " + onBareMajority(scheme) + " servers."
 	return footnote{
@@ -145,6 +147,12 @@ func (r Results) publishedBreaksAtRestart() bool {
 	return r.cellOrSimulated(overview.EmptyRestart, r.sizedName(publishedLock), chaos.NoGuard).corrupted()
 }
 
+// restartSummary is the one sentence of restartNote that stands beside the table.
+func (r Results) restartSummary() string {
+	reason := textIf(r.publishedBreaksAtRestart(), "An empty restart breaks Redlock as published, so ")
+	return textIf(r.delayHelps(), reason+"quorumlock gives a server no vote for one lease if it sees that it has restarted empty.")
+}
+
 // restartNote explains the row in which a server restarts empty.
 func (r Results) restartNote() footnote {
 	breaks := r.publishedBreaksAtRestart()
@@ -154,7 +162,8 @@ func (r Results) restartNote() footnote {
 			"or in a new process after all servers, or its one Redis, have restarted empty."),
 		markdown: english.Sentences(textIf(breaks, "Redlock as published loses an update if a server restarts empty, as Kleppmann says."),
 			"quorumlock gives a server no vote for one lease after it restarts without an append-only file, or evicts keys.",
-			"It still breaks if it sees no sign of the loss: after a failover, `FLUSHALL` or a restore from a backup, or in a new process",
+			"It [still breaks](docs/operate/masters-reference.md#what-still-loses-a-lock) after a failover, `FLUSHALL` or a restore",
+			"from a backup, or in a new process",
 			"after all servers have restarted empty. That last case is the LOST for one Redis."),
 	}
 }

@@ -33,7 +33,7 @@ func TestOverviewShowsWhetherUpdatesWereLost(t *testing.T) {
 		{name: "a server restarts empty", want: "LOST, safe, safe, safe"},
 		{name: "a wrong clock, then a failover", want: "LOST, LOST*, safe, safe"},
 		{name: "is locking available while a server is down?", want: "no, yes"},
-		{name: "does the lock survive FLUSHALL on one server?", want: "no, yes*"},
+		{name: "does the lock survive FLUSHALL on one server?", want: "no, yes, unless on just 3"},
 	}
 
 	rows := allRows(overviewRun())
@@ -152,9 +152,9 @@ func TestOverviewQualifiesAYesIfABareMajorityWouldNotSurvive(t *testing.T) {
 		verdict      chaos.Outcome
 		narrow, wide string
 	}{
-		{scheme: "redlock", verdict: chaos.Holds, narrow: "yes*", wide: "yes, unless it was on just 3 of the 5"},
-		{scheme: "redlock/3", verdict: chaos.Holds, narrow: "yes*", wide: "yes, unless it was on just 2 of the 3"},
-		{scheme: "redlock/7", verdict: chaos.Holds, narrow: "yes*", wide: "yes, unless it was on just 4 of the 7"},
+		{scheme: "redlock", verdict: chaos.Holds, narrow: "yes, unless on just 3", wide: "yes, unless it was on just 3 of the 5"},
+		{scheme: "redlock/3", verdict: chaos.Holds, narrow: "yes, unless on just 2", wide: "yes, unless it was on just 2 of the 3"},
+		{scheme: "redlock/7", verdict: chaos.Holds, narrow: "yes, unless on just 4", wide: "yes, unless it was on just 4 of the 7"},
 		{scheme: "redlock/1", verdict: chaos.Holds, narrow: "yes", wide: "yes"},
 		{scheme: "redlock/2", verdict: chaos.Holds, narrow: "yes", wide: "yes"},
 		{scheme: "redlock/4", verdict: chaos.Holds, narrow: "yes", wide: "yes"},
@@ -170,7 +170,7 @@ func TestOverviewQualifiesAYesIfABareMajorityWouldNotSurvive(t *testing.T) {
 
 			assert.Equal(t, "not run, "+tt.narrow, textsOf(narrow.Questions[1]))
 			assert.Equal(t, "not run, "+tt.wide, textsOf(wide.Questions[1]))
-			assert.Equal(t, tt.narrow == "yes*", slices.Contains(narrow.Notes, bareMajorityNote(tt.scheme)))
+			assert.NotContains(t, narrow.Notes, bareMajorityNote(tt.scheme), "that note is the first table's")
 			assert.NotContains(t, wide.Notes, bareMajorityNote(tt.scheme))
 		})
 	}

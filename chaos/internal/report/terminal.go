@@ -27,16 +27,15 @@ func (r Results) Terminal(w io.Writer) error {
 	return err
 }
 
-// summary returns the run's status, the conclusion, the overview table and the recommendations. The
-// table and recommendations take at most 28 lines, so that they fit on a 30-line screen along with
-// the two lines printed after them.
+// summary returns the run's status, the conclusion, the overview table and the recommendations. After a
+// usual run, they take at most 35 lines, so that they fit on one screen. The report has the exceptions.
 func (r Results) summary() []string {
 	blank := []string{""}
 	lines := paragraph(english.Sentences(r.caveats(), r.expectations()))
 	if conclusion := r.conclusion(); conclusion != "" {
 		lines = slices.Concat(lines, blank, paragraph(conclusion))
 	}
-	lines = slices.Concat(lines, blank, r.overview().lines(r.aboutPublished()), blank)
+	lines = slices.Concat(lines, blank, r.overview().lines(r.restartSummary()), blank)
 	advice := r.recommendations()
 	if len(advice) > 0 {
 		lines = append(lines, adviceTitle)
@@ -74,10 +73,9 @@ func (r Results) expectations() string {
 	return "Every run" + textIf(r.count(chaos.Inconclusive) > 0, " with a result") + soFar + " ended as the harness predicted."
 }
 
-// lines formats both overview tables for a terminal, with the remark above them. To fit the screen,
+// lines formats both overview tables for a terminal, with the remark between them. To fit the screen,
 // each pair of columns shares a heading.
 func (t overviewTable) lines(remark string) []string {
-	const questionWidth = 59
 	labelWidth, oneWidth, fiveWidth := 41, 10, 8 // these fill the screen's width
 	for _, row := range t.Rows {
 		if n := len(row.Heading()); n > labelWidth { // it says where the row ran
@@ -93,12 +91,6 @@ func (t overviewTable) lines(remark string) []string {
 	}
 	head := fmt.Sprintf("%-*s %-*s %s", labelWidth, t.Title, oneWidth+1+fiveWidth, t.Columns[0].Check(), t.Columns[2].Check())
 	lines := paragraph(english.Sentences(fencingNote.Text, tableAbout))
-	if t.rowHeld(pauseInAcquire) { // above the table, because the screen below it is full
-		lines = append(append(lines, ""), paragraph(elapsedTimeCheck)...)
-	}
-	if text := english.Sentences(t.Restart.Text, remark); text != "" {
-		lines = append(append(lines, ""), paragraph(text)...)
-	}
 	lines = append(lines, "", head, line(servers))
 	for _, row := range t.Rows {
 		lines = append(lines, line(row.texts()))
@@ -106,27 +98,15 @@ func (t overviewTable) lines(remark string) []string {
 	for _, note := range t.Notes {
 		lines = append(lines, paragraph(note.Text)...)
 	}
-	if t.Tokens.Result != "" {
-		lines = append(append(lines, ""), paragraph(english.Sentences(t.Tokens.Result, t.Tokens.Text))...)
+	lines = append(append(lines, paragraph(remark)...), "")
+	questions, questionWidth := t.questionTexts(), 0
+	for _, row := range questions {
+		questionWidth = max(questionWidth, len(row[0]))
 	}
-	lines = append(lines, "")
-	for _, row := range t.questionTexts() {
-		lines = append(lines, fmt.Sprintf("%-*s %-10s %s", questionWidth, row[0], row[1], row[2]))
+	for _, row := range questions {
+		lines = append(lines, fmt.Sprintf("%-*s  %-10s %s", questionWidth, row[0], row[1], row[2]))
 	}
 	return lines
-}
-
-// elapsedTimeCheck explains the only row that contradicts Kleppmann's article.
-const elapsedTimeCheck = "Kleppmann expected a pause while acquiring to break Redlock. The table says safe because " +
-	"Redlock checks the elapsed time after the servers reply, and gives up a lock that has already expired. " +
-	"The check cannot catch a later pause."
-
-// rowHeld reports whether the lock held in every cell of the scenario's row. It ignores runs outside
-// the table, so that the first table and the final one get the same answer.
-func (t overviewTable) rowHeld(scenario string) bool {
-	return slices.ContainsFunc(t.Rows, func(row overviewRow) bool {
-		return row.Scenario == scenario && every(row.Cells, func(c overviewCell) bool { return c.Outcome == chaos.Holds })
-	})
 }
 
 // printMatrices prints one matrix for the scenarios and one for the simulated faults, showing what

@@ -22,12 +22,20 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(masterstest.Main(m)) }
 
-func TestReadmeProgramRefillsACacheAndReportsARefusedWrite(t *testing.T) {
-	// Build the README's code as a program that refills a cache, and then takes 1 from an account.
-	program := filepath.Join(t.TempDir(), "transfer")
-	require.NoError(t, os.WriteFile(program+".go", []byte(readmeProgram(t)), 0o644))
-	t.Setenv("PROGRAM", program)
-	mustRun(t, checkout, `go build -ldflags '-s -w' -o "$PROGRAM" "$PROGRAM.go"`)
+func TestReadmesFirstProgramHoldsTheLock(t *testing.T) {
+	program := buildProgram(t, readmeBlocks(t)[0])
+	provideMasters(t)
+
+	out, err := exec.CommandContext(t.Context(), program).CombinedOutput()
+
+	assert.NoError(t, err)
+	assert.Regexp(t, `holding the lock with token [1-9]`, string(out))
+}
+
+func TestReadmesTransferReportsARefusedWrite(t *testing.T) {
+	// Build the README's code as a program that takes 1 from an account.
+	blocks := readmeBlocks(t)
+	program := buildProgram(t, fmt.Sprintf(aroundReadme, blocks[1], blocks[2]))
 
 	// Give it a database with a balance of 10, and five masters.
 	if _, err := postgres.Programs(); err != nil {
@@ -40,9 +48,7 @@ func TestReadmeProgramRefillsACacheAndReportsARefusedWrite(t *testing.T) {
 	require.NoError(t, err)
 	defer db.Close()
 	t.Setenv("DATABASE_URL", server.URL())
-
-	all := masterstest.Take(t, masterstest.ProcessOrEmbedded(t), 5, masters.AOFAlways)
-	t.Setenv("REDLOCK_MASTERS", strings.Join(masterstest.URLs(all, ""), ","))
+	provideMasters(t)
 
 	_, err = db.Exec(`CREATE TABLE account (id text, balance int); INSERT INTO account VALUES ('ada', 10), ('bob', 0)`)
 	require.NoError(t, err)
@@ -55,7 +61,6 @@ func TestReadmeProgramRefillsACacheAndReportsARefusedWrite(t *testing.T) {
 	// The first transfer creates the token table, succeeds, and stores its tokens.
 	out, err := exec.CommandContext(t.Context(), program).CombinedOutput()
 	assert.NoError(t, err, "the first transfer:\n%s", out)
-	assert.Contains(t, string(out), "refilled mug")
 	assert.Equal(t, 9, readBalance(), "balance after the first transfer:\n%s", out)
 
 	// A later holder commits, with a token above any that the program can get.
@@ -85,8 +90,6 @@ import (
 
 func main() {
 	ctx, urls := context.Background(), strings.Split(os.Getenv("REDLOCK_MASTERS"), ",")
-	must(lockAlone(ctx, urls))
-
 	db, err := sql.Open("postgres", os.Getenv("DATABASE_URL"))
 	must(err)
 	locks, err := redlock.Connect(ctx, urls)
@@ -102,14 +105,9 @@ func must(err error) {
 	}
 }
 
-const item, from, to, amount = "mug", "ada", "bob", 1
+const from, to, amount = "ada", "bob", 1
 
 func sendReport(context.Context, time.Time) error { return nil }
-
-func refillIfMissing(_ context.Context, item string) error {
-	log.Print("refilled ", item)
-	return nil
-}
 
 func transfer(ctx context.Context, tx *sql.Tx, from, to string, amount int) error {
 	const update = "UPDATE account SET balance = balance + $3 * CASE id WHEN $1 THEN -1 ELSE 1 END WHERE id IN ($1, $2)"
@@ -117,25 +115,37 @@ func transfer(ctx context.Context, tx *sql.Tx, from, to string, amount int) erro
 	return err
 }
 
-// hourly is only compiled, because its first run is up to an hour away.
-func hourly(ctx context.Context, urls []string) error {
-%s}
-
-func lockAlone(ctx context.Context, urls []string) error {
-%s}
-
 func guarded(ctx context.Context, locks *redlock.Client, db *sql.DB) error {
+%s}
+
+// daily is only compiled, because its first run is up to a day away.
+func daily(ctx context.Context, locks *redlock.Client) error {
 %s}
 `
 
-// readmeProgram returns a program with the README's blocks of Go. The last one needs pgx, which
-// this module lacks, so it is left to internal/suites/sql.
-func readmeProgram(t *testing.T) string {
+// readmeBlocks returns the README's blocks of Go: a program with Do, and the examples of Table.Do and Cron.
+func readmeBlocks(t *testing.T) []string {
 	t.Helper()
 	blocks := testenv.ReadPage(t, checkout+"/README.md").Blocks("go")
-	require.Len(t, blocks, 4, "blocks of Go in the README")
-	connect, _, _ := strings.Cut(blocks[0], "\n\n")
-	return fmt.Sprintf(aroundReadme, blocks[0], connect+"\n"+blocks[1], blocks[2])
+	require.Len(t, blocks, 3, "blocks of Go in the README")
+	return blocks
+}
+
+// buildProgram compiles the source of a main package against the checkout.
+func buildProgram(t *testing.T, source string) (program string) {
+	t.Helper()
+	program = filepath.Join(t.TempDir(), "readme")
+	require.NoError(t, os.WriteFile(program+".go", []byte(source), 0o644))
+	t.Setenv("PROGRAM", program)
+	mustRun(t, checkout, `go build -ldflags '-s -w' -o "$PROGRAM" "$PROGRAM.go"`)
+	return program
+}
+
+// provideMasters starts five masters, and lists them in the environment.
+func provideMasters(t *testing.T) {
+	t.Helper()
+	all := masterstest.Take(t, masterstest.ProcessOrEmbedded(t), 5, masters.AOFAlways)
+	t.Setenv("REDLOCK_MASTERS", strings.Join(masterstest.URLs(all, ""), ","))
 }
 
 // mustRun runs shell commands in a folder, and returns their output. They must succeed.

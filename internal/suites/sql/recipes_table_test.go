@@ -63,7 +63,7 @@ func TestReadmeTransfersExcludeEachOther(t *testing.T) {
 			untilRun(func() error { return transferFromREADME(t.Context(), locks.Client, db, "1", "2", 10, withSQL) })
 		})
 		transfers.Go(func() {
-			untilRun(func() error { return pgxTransferFromREADME(t.Context(), locks.Client, pool, "2", "1", 1, withPgx) })
+			untilRun(func() error { return pgxTransfer(t.Context(), locks.Client, pool, "2", "1", 1, withPgx) })
 		})
 	}
 	transfers.Wait()
