@@ -80,7 +80,7 @@ func TestApplyExplainsWhyAPatchDoesNotMatch(t *testing.T) {
 // Each mutant must make the same change after a refactoring that moves, renames and reformats code.
 func TestApplySurvivesARewriteOfEveryPackage(t *testing.T) {
 	const root = "../../.."
-	all := All()
+	all := ForGo()
 	originalEdits, err := locate(root, all) // one edit per mutant
 	require.NoError(t, err)
 
