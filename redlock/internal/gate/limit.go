@@ -91,10 +91,11 @@ func (l *limit) adjust(s Sample) {
 
 // estimateTrip updates l.trip from a round that a quorum has answered.
 func (l *limit) estimateTrip(s Sample) {
+	const usualBacklog = 16 * time.Millisecond // a call with a long timeout must not hide a move from the others
 	l.best = min(l.best, s.Took)
 	atOneBatch := l.current == firstLimit-1 && s.Took <= s.Allowed/3
 	switch {
-	case s.Took <= l.best+s.Allowed/32:
+	case s.Took <= l.best+min(s.Allowed/32, usualBacklog):
 		l.trip = l.best // the masters are as near as ever, so slower rounds have waited for this process
 	case s.Took < l.trip:
 		l.trip = s.Took

@@ -64,6 +64,22 @@ func TestLimitRecoversAfterTheMastersHaveMovedAway(t *testing.T) {
 	}
 }
 
+func TestLimitRecoversAfterAMoveBesideCallersWithLongTimeouts(t *testing.T) {
+	const trip = 40 * ms
+	l := newLimit()
+	l.settle(500*ms, costing(ms, 0))
+
+	for round := range 100 * maxLimit {
+		allowed := 500 * ms
+		if round%4 == 0 {
+			allowed = 2000 * ms
+		}
+		l.adjust(Sample{Took: trip, Allowed: allowed, Load: l.current, Answered: true})
+	}
+
+	assert.Equal(t, maxLimit, l.current)
+}
+
 // A busy process makes every round slow for a while, for example when it collects garbage.
 func TestLimitDoesNotTakeAPauseForDistantMasters(t *testing.T) {
 	busy := costing(10*ms, 20*time.Microsecond)
