@@ -60,7 +60,7 @@ type Criteria struct {
 	TokensMayRepeat bool
 
 	// Lease is how long a dead client's lock may keep other clients waiting, measured as described
-	// for [LongestUnheld]. Zero means no limit.
+	// for [eachUnheld]. Zero means no limit.
 	Lease time.Duration
 }
 

@@ -6,19 +6,13 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
-// LongestUnheld returns the longest interval during which clients waited for a lock that no client
+// eachUnheld calls report for each interval during which clients waited for a lock that no client
 // held. An interval counts only if it ends with a client acquiring the lock or giving up. It is
 // discarded if the last waiter dies or is denied, since a denial may be due to an unrelated fault.
 //
 // A dead client does not count as a holder, so the interval after its death measures how long its
-// lease blocked the others.
-func LongestUnheld(h chaos.History) (longest time.Duration) {
-	eachUnheld(h, func(d time.Duration, _ bool) { longest = max(longest, d) })
-	return longest
-}
-
-// eachUnheld calls report for each interval that LongestUnheld considers. The death argument is
-// true if any holder, not necessarily the last, has died since the previous report.
+// lease blocked the others. The death argument is true if any holder, not necessarily the last, has
+// died since the previous report.
 func eachUnheld(h chaos.History, report func(d time.Duration, death bool)) {
 	var since time.Duration
 	unheld, death := false, false

@@ -11,7 +11,7 @@ import (
 
 // A wait counts only while no client holds the lock, and only if it ends with a grant or with a
 // client giving up. A wait that ends in a denial is discarded.
-func TestLongestUnheldMeasuresTheLongestWaitForAFreeLock(t *testing.T) {
+func TestEachUnheldMeasuresTheWaitsForAFreeLock(t *testing.T) {
 	tests := []struct {
 		name    string
 		history chaos.History
@@ -83,7 +83,11 @@ func TestLongestUnheldMeasuresTheLongestWaitForAFreeLock(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			assert.Equal(t, tt.want, LongestUnheld(tt.history))
+			var longest time.Duration
+
+			eachUnheld(tt.history, func(d time.Duration, _ bool) { longest = max(longest, d) })
+
+			assert.Equal(t, tt.want, longest)
 		})
 	}
 }

@@ -13,14 +13,15 @@ import (
 	_ "github.com/quorumlock/quorumlock/chaos/internal/sim" // so that a change of what is mutated runs the test again
 )
 
-// The test that a mutant names must fail with it. make test shows that it passes without.
+// The test that a mutant names must pass without it, and fail with it.
 func TestQuickTestsCatchEveryGoMutant(t *testing.T) {
 	overlay, err := mutants.ApplySwitched(root, mutants.ForGo()...)
 	require.NoError(t, err)
 
 	// Each subtest first adds what it needs to these, and only then runs in parallel.
 	tests := testIndex{}
-	binaries := map[string]string{} // by folder
+	binaries := map[string]string{}  // by folder
+	unmutated := map[string]string{} // the output of each test
 	sharedDir := t.TempDir
 	for _, m := range mutants.ForGo() {
 		t.Run(m.Name, func(t *testing.T) {
@@ -31,6 +32,10 @@ func TestQuickTestsCatchEveryGoMutant(t *testing.T) {
 				binaries[dir] = binary
 			}
 			binary := binaries[dir]
+			if unmutated[m.Caught] == "" {
+				unmutated[m.Caught] = runTest(t, binary, dir, m.Caught)
+			}
+			require.Contains(t, unmutated[m.Caught], "--- PASS: "+m.Caught+" ", "without the mutant")
 			t.Parallel()
 
 			out := runTest(t, binary, dir, m.Caught, "MUTANT="+m.Name)

@@ -40,7 +40,7 @@
 //
 // The following tests check the same proofs against the real code:
 //
-//	# The incorrect variants, injected as client bugs; readers-joint-* covers shared entries.
+//	# The incorrect variants, injected as bugs of the client and its script.
 //	go test -tags long ./chaos/internal/mutants
 //	# The Lua script with incorrect clocks, stale requests, and expired or lost counters.
 //	go test -run Script ./internal/transport
