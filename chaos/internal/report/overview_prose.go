@@ -15,7 +15,7 @@ import (
 
 // A footnote explains a term or a mark in the overview table.
 type footnote struct {
-	Text     string // for the terminal, where the table and the advice must fit one screen
+	Text     string // for the terminal and the HTML report, where space is short
 	markdown string // optional longer version
 }
 

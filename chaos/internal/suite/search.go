@@ -84,7 +84,7 @@ func (s Search) Run(ctx context.Context, w io.Writer, cells []sim.Cell, record *
 	defer progress.Start(w, func(took time.Duration) string {
 		left := progress.Left(took, state.Done.Load(), state.Work.Load())
 		if s.step != "" {
-			return fmt.Sprintf("%ssearched %d simulated runs%s in this step", s.step, state.Schedules.Load(), left)
+			return fmt.Sprintf("%ssearched %d simulated runs in this step%s", s.step, state.Schedules.Load(), left)
 		}
 		fault := "all faults"
 		if now := state.Fault.Load(); now != nil {
