@@ -4,6 +4,8 @@ package transport_test
 
 import (
 	"fmt"
+	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -36,7 +38,18 @@ func newInterpreter(t *testing.T, text string) *interpreter {
 	require.NoError(t, err)
 
 	in.SetGlobal("redis", in.SetFuncs(in.NewTable(), map[string]lua.LGFunction{"pcall": in.redisPcall}))
+	in.SetGlobal("tonumber", in.NewFunction(toNumber))
 	return in
+}
+
+// toNumber replaces gopher-lua's tonumber, which unlike Redis's refuses a whole number beyond 64 bits.
+func toNumber(l *lua.LState) (results int) {
+	if n, err := strconv.ParseFloat(strings.TrimSpace(l.ToString(1)), 64); err == nil {
+		l.Push(lua.LNumber(n))
+	} else {
+		l.Push(lua.LNil)
+	}
+	return 1
 }
 
 // redisPcall implements redis.pcall. It reads a command from the Lua stack, and pushes the reply.

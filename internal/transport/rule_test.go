@@ -185,9 +185,9 @@ func (m *mailbox) publish(channel, message string) bool {
 	return true
 }
 
-// withDefaults completes a request for "lock". Unless it is a waiter's, it comes from the client "mine".
+// withDefaults completes a request, by default for "lock". Unless it is a waiter's, it comes from the client "mine".
 func withDefaults(r request) *request {
-	r.Name = "lock"
+	r.Name = cmp.Or(r.Name, "lock")
 	if r.Op != transport.OpWait && r.Op != transport.OpLeave {
 		r.Value, r.Token = cmp.Or(r.Value, "mine"), cmp.Or(r.Token, token)
 		r.TTL, r.Retention = cmp.Or(r.TTL, lease), max(cmp.Or(r.Retention, retention), 0)

@@ -164,6 +164,22 @@ func TestScriptHandsAReleasedLockToTheFirstWaiter(t *testing.T) {
 			messages: "ann: go",
 			changes:  keys{reserved(ann, reservation), line()},
 		},
+		{
+			name:     "after a release of a lock without waiters in the same batch",
+			given:    keys{mine, line(ann), {"other", "mine", lease}},
+			batch:    requests{{Op: release, Name: "other", Wake: true}, handsOver},
+			want:     "done, done and passed on",
+			messages: "ann: go",
+			changes:  keys{{name: "other"}, reserved(ann, reservation), line()},
+		},
+		{
+			name:     "in a batch with every kind of lock",
+			given:    keys{busy, busy.in(1), mine.in(2), line(ann)},
+			batch:    requests{asReader(waits(bob)), inSlot(2, handsOver), waits(bob)},
+			want:     "held until +5001, done and passed on, held until +5001",
+			messages: "ann: go, bob: next",
+			changes:  keys{reserved(ann, reservation).in(2), line(bob)},
+		},
 	})
 }
 
@@ -193,6 +209,22 @@ func TestScriptKeepsTheWaitersListedDuringAMinimumHold(t *testing.T) {
 			batch:   requests{keeps},
 			want:    "done and passed on",
 			changes: keys{kept, line(bob)},
+		},
+		{
+			name:     "several readers",
+			given:    keys{mine, line(reads(ann), reads(bob), reads(cat))},
+			batch:    requests{keeps},
+			want:     "done and passed on",
+			messages: "ann: go, bob: next, bob: next, cat: next",
+			changes:  keys{kept},
+		},
+		{
+			name:     "a slot",
+			given:    keys{mine.in(1), line(ann, bob)},
+			batch:    requests{inSlot(1, keeps)},
+			want:     "done and passed on",
+			messages: "ann: go, bob: next",
+			changes:  keys{kept.in(1)},
 		},
 	})
 }
@@ -244,6 +276,13 @@ func TestScriptGrantsAReservedLockOnlyInTurn(t *testing.T) {
 			batch:   requests{{Op: repair}},
 			want:    "done token",
 			changes: keys{mine, counter(token)},
+		},
+		{
+			name:    "a repair of a slot",
+			given:   keys{reserved(bob, reservation).in(1)},
+			batch:   requests{inSlot(1, request{Op: repair})},
+			want:    "done token",
+			changes: keys{mine.in(1), counter(token).in(1)},
 		},
 	})
 }

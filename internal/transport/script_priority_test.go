@@ -112,6 +112,20 @@ func TestScriptAdmitsAReaderOnlyInTurn(t *testing.T) {
 			want:    "done token",
 			changes: keys{list(token, myEntry)},
 		},
+		{
+			name:    "another reader's reservation, ahead of a writer",
+			given:   keys{reserved(reads(ann), reservation), line(cat)},
+			batch:   requests{enters(reads(bob))},
+			want:    "done token",
+			changes: keys{list(token, myEntry), counter(token)},
+		},
+		{
+			name:    "in a batch that ends with a writer's poll",
+			given:   keys{busy},
+			batch:   requests{enters(""), waits(ann)},
+			want:    "held, held until +5001",
+			changes: keys{line(ann)},
+		},
 	})
 }
 
@@ -162,6 +176,12 @@ func TestScriptTellsAReaderWhenToPollAgain(t *testing.T) {
 			want:     "held until +151",
 			messages: "bob: roll call",
 			changes:  keys{rollCall},
+		},
+		{
+			name:  "a free lock, ahead of a writer",
+			given: keys{line(reads(ann), reads(bob), cat)},
+			batch: requests{asReader(waits(reads(bob)))},
+			want:  "done",
 		},
 	})
 }
@@ -259,11 +279,27 @@ func TestScriptKeepsAWritersPriorityOnlyWhileItPolls(t *testing.T) {
 			want:    "done",
 			changes: keys{line(reads(ann))},
 		},
+		{
+			name:    "a writer behind two readers that no writer blocks",
+			given:   keys{shared(time.Second, yourEntry), line(reads(ticketOf("eve", 0)), reads(ann), bob, cat)},
+			batch:   requests{waits(cat)},
+			want:    "held until +1000",
+			changes: keys{shared(2000*ms, yourEntry)},
+		},
+		{
+			name:     "a reader that gives up a writer's ticket wakes the readers behind it",
+			given:    keys{shared(ms, yourEntry), line(ann, reads(bob))},
+			batch:    requests{asReader(givesUp(ann))},
+			want:     "done",
+			messages: "bob: next, bob: go",
+			changes:  keys{line(reads(bob))},
+		},
 	})
 }
 
 func TestScriptHandsOverBetweenReadersAndWriters(t *testing.T) {
-	const forPolling = 900 * ms // half a second, and the time in which a reservation is overdue
+	const forPolling = 900 * ms        // half a second, and the time in which a reservation is overdue
+	hasty := deaf(asking(cat, 300*ms)) // its reservation never becomes overdue
 	checkRules(t, []rule{
 		{
 			name:     "a writer wakes the readers ahead of the next writer",
@@ -368,6 +404,21 @@ func TestScriptHandsOverBetweenReadersAndWriters(t *testing.T) {
 			batch:   requests{{Op: release, Kind: reader, Ticket: ann, Wake: true}},
 			want:    "done",
 			changes: keys{free, line(), lastToken(token)},
+		},
+		{
+			name:     "a writer wakes every reader",
+			given:    keys{mine, line(reads(ann), reads(bob), reads(cat))},
+			batch:    requests{handsOver},
+			want:     "done and passed on",
+			messages: "ann: go, bob: next, bob: go, cat: go",
+			changes:  keys{reserved(reads(ann), reservation), line(reads(bob), reads(cat))},
+		},
+		{
+			name:    "a writer without messages behind the last reader's ticket and another's",
+			given:   keys{shared(ms, myEntry), line(deaf(reads(bob)), hasty)},
+			batch:   requests{{Op: release, Kind: reader, Ticket: reads(ann), Wake: true}},
+			want:    "done",
+			changes: keys{reserved(hasty, 500*ms), line(), lastToken(token)},
 		},
 	})
 }

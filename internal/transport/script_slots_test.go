@@ -28,6 +28,12 @@ func anySlot(r request) request {
 	return r
 }
 
+// inSlot returns the request as one for this slot.
+func inSlot(slot int16, r request) request {
+	r.Kind = transport.Kind{Slots: 3, Slot: slot}
+	return r
+}
+
 // takes returns the request of a waiter for any slot. A newcomer has no ticket.
 func takes(ticket string) request { return anySlot(request{Op: acquire, Ticket: ticket}) }
 
@@ -153,6 +159,21 @@ func TestScriptFreesAClientsOtherSlots(t *testing.T) {
 			messages: "bob: next",
 			changes:  keys{line(bob)},
 		},
+		{
+			name:     "the handover begins at the first slot, and skips a later waiter's reservation",
+			given:    keys{reserved(dan, reservation).in(1), busy.in(2), line(ann, bob, cat)},
+			batch:    requests{inSlot(2, givesUp(ann))},
+			want:     "done",
+			messages: "bob: next, bob: go, cat: next",
+			changes:  keys{reserved(bob, reservation), line(cat)},
+		},
+		{
+			name:     "a handover that comes after newcomers",
+			given:    keys{busy, busy.in(1), busy.in(2), line(ann)},
+			batch:    requests{inSlot(1, givesUp(""))},
+			want:     "done",
+			messages: "ann: next",
+		},
 	})
 }
 
@@ -217,6 +238,33 @@ func TestScriptOffersAWaiterASlotInTurn(t *testing.T) {
 			want:     "done",
 			messages: "bob: roll call, cat: roll call",
 			changes:  keys{rollCall.in(2), line()},
+		},
+		{
+			name:    "a new first waiter watches a reservation",
+			given:   keys{busy, busy.in(1).withTTL(time.Second), reserved(ann, reservation).in(2)},
+			batch:   requests{anySlot(waits(bob))},
+			want:    "held for ann in slot -1 of hhr until +601",
+			changes: keys{line(bob)},
+		},
+		{
+			name:  "the slots before the requested one count too",
+			given: keys{busy.in(1), line(ann, bob, cat)},
+			batch: requests{{Op: transport.OpWait, Value: cat, Slots: 3, Slot: 2, AnySlot: true}},
+			want:  "held in slot -1 of oho until +5001",
+		},
+		{
+			name:  "a reservation from the future in the first slot",
+			given: keys{reserved(dan, reservation)},
+			batch: requests{anySlot(joins(bob))},
+			want:  "held for dan in slot -1 of rrr",
+		},
+		{
+			name:     "several reservations are overdue",
+			given:    keys{reserved(ann, 399*ms), reserved(bob, 399*ms).in(1), busy.in(2), line(cat)},
+			batch:    requests{anySlot(waits(cat))},
+			want:     "held in slot -1 of rrh until +151",
+			messages: "cat: roll call",
+			changes:  keys{rollCall, rollCall.in(1)},
 		},
 	})
 }

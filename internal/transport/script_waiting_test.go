@@ -90,6 +90,7 @@ func givesUp(ticket string) request { return request{Op: transport.OpLeave, Valu
 
 func TestScriptKeepsWaitersInOrderOfArrival(t *testing.T) {
 	abe, an := ticketOf("abe", 10), ticketOf("an", 10)
+	usual := strings.Repeat("x", 40) // a client's channel is about that long
 	long := ticketOf(strings.Repeat("x", 200), 20)
 	few, full := crowd(10), crowd(2048) // the latter fill the list's 64 KiB
 	early := ticketOf("eve", -5000)
@@ -214,6 +215,32 @@ func TestScriptKeepsWaitersInOrderOfArrival(t *testing.T) {
 			want:    "held, done, done, done",
 			changes: keys{free},
 		},
+		{
+			name:    "a reader's longer ticket",
+			given:   keys{busy, line(bob)},
+			batch:   requests{asReader(waits(reads(ann)))},
+			want:    "held until +5001",
+			changes: keys{line(reads(ann), bob)},
+		},
+		{
+			name:    "a waiter between two of the same microsecond",
+			given:   keys{busy, line(abe, ann)},
+			batch:   requests{waits(an)},
+			want:    "held until +5001",
+			changes: keys{line(abe, an, ann)},
+		},
+		{
+			name:  "a newcomer behind a future ticket of the usual length",
+			given: keys{busy, line(ticketOf(usual, 30))},
+			batch: requests{joins(bob)},
+			want:  "held for " + usual,
+		},
+		{
+			name:  "a number under the list's name",
+			given: keys{busy, {transport.WaitersKey("lock"), "42", forever}},
+			batch: requests{waits(ann)},
+			want:  "held",
+		},
 	})
 }
 
@@ -319,6 +346,19 @@ func TestScriptTellsAWaiterWhenToPollAgain(t *testing.T) {
 			given:   keys{busy},
 			batch:   requests{waits(ann)},
 			want:    "held",
+		},
+		{
+			name:  "a limit counts from the start of the other waiter's reservation",
+			given: keys{reserved(ann, 900*ms), line(asking(bob, 2000*ms))},
+			batch: requests{waitsWithLimit(asking(bob, 2000*ms), 300*ms)},
+			want:  "held for ann until +201",
+		},
+		{
+			name:    "a later waiter's reservation, for a waiter that is not the first",
+			given:   keys{reserved(cat, reservation), line(ann)},
+			batch:   requests{waits(bob)},
+			want:    "done",
+			changes: keys{line(ann, bob)},
 		},
 	})
 }
@@ -490,6 +530,14 @@ func TestScriptDropsAnOverdueReservation(t *testing.T) {
 			given:   keys{reserved(ann, 100*ms), line(bob, cat)},
 			batch:   requests{waits(cat)},
 			want:    "held for ann until woken",
+		},
+		{
+			name:     "a waiter that gives up starts a roll call, which passes a deaf waiter",
+			given:    keys{reserved(ann, 399*ms), line(deaf(bob), cat, dan)},
+			batch:    requests{givesUp(dan)},
+			want:     "done",
+			messages: "cat: roll call, dan: roll call",
+			changes:  keys{rollCall, line()},
 		},
 	})
 }
