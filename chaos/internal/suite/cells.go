@@ -56,13 +56,13 @@ func (sel selection) runAll(ctx context.Context, w io.Writer, pool *masters.Pool
 	if sel.printsEvents() {
 		output.out = w
 	} else {
-		ending := " in this step"
+		var ending string
 		if len(sel.external) > 0 {
 			ending = "; more may follow" // a lock program's results decide which combinations come next
 		}
 		defer sel.startProgress(w, func(took time.Duration) string {
 			n := done.Load()
-			return fmt.Sprintf("%d of %d combinations done%s%s",
+			return fmt.Sprintf("%d of %d combinations of this step done%s%s",
 				n, len(runs), progress.Left(took, n, int64(len(runs))), ending)
 		})()
 	}
