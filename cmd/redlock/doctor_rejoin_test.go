@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -23,7 +24,8 @@ func fillCache(t *testing.T, servers ...*masters.Master) {
 	sendTo(t, "CONFIG SET maxmemory 8mb", servers...)
 	const fill = `for i = 1, 9000 do redis.call('SET', 'page:' .. i, string.rep('x', 1000)) end`
 	for _, server := range servers {
-		require.NoError(t, server.Client().Eval(bounded(t), fill+" return 1", nil).Err())
+		patient := server.Client().WithTimeout(time.Minute) // a busy machine needs seconds to write 9 MB
+		require.NoError(t, patient.Eval(bounded(t), fill+" return 1", nil).Err())
 		eventually(t, "the cache has evicted keys", func() bool {
 			return !strings.Contains(server.Client().Info(bounded(t), "stats").Val(), "evicted_keys:0")
 		})
