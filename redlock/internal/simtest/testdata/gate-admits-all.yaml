@@ -1,8 +1,8 @@
-# The master answers 256 requests in each round trip, so only 1,280 fit into a timeout.
+# Each master answers 256 requests in a round trip, so only 2,560 fit into a timeout.
 seed: 1
 length: 1s
-masters: [{}]
+masters: [{}, {}, {}]
 clients:
-  - {trips: {0: 4ms}, ttl: 10s, timeout: 20ms}
+  - {trips: {0: 4ms, 1: 4ms, 2: 4ms}, ttl: 10s, timeout: 40ms}
 callers:
-  - {client: 0, call: try, locks: [many], many: 2000}
+  - {client: 0, call: try, locks: [many], many: 4000}
