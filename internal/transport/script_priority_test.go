@@ -21,8 +21,7 @@ func reads(ticket string) string {
 
 // shared returns a list with these entries, on which waiting writers have priority for the given time.
 func shared(priority time.Duration, entries ...transport.Reader) key {
-	readers := transport.Readers{Token: token, Gate: epoch.Add(priority), Entries: entries}
-	return held(readers.String(), entries[0].End.Sub(epoch))
+	return listWithPriority(token, priority, entries)
 }
 
 // These are the entries of the requests' client, and of another reader.

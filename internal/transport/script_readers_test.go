@@ -17,7 +17,12 @@ var reader = transport.Kind{Shared: true}
 
 // list returns the lock's key with these entries, of which the first must expire last.
 func list(token transport.Token, entries ...transport.Reader) key {
-	readers := transport.Readers{Token: token, Gate: epoch.Add(2 * time.Second), Entries: entries}
+	return listWithPriority(token, 2*time.Second, entries)
+}
+
+// listWithPriority is like list, and gives waiting writers priority for the given time.
+func listWithPriority(token transport.Token, priority time.Duration, entries []transport.Reader) key {
+	readers := transport.Readers{Token: token, Gate: epoch.Add(priority), Entries: entries}
 	return held(readers.String(), entries[0].End.Sub(epoch))
 }
 

@@ -76,7 +76,7 @@ func waitsWithLimit(ticket string, limit time.Duration) request {
 	return r
 }
 
-// joins is the first poll of a waiter, which believes that its ticket is the latest.
+// joins is a waiter's first poll, which a master refuses if it has a later ticket.
 func joins(ticket string) request {
 	r := waits(ticket)
 	r.RefuseIfTicketAfter(transport.Since(ticket))
