@@ -301,6 +301,28 @@ func TestRemoveKeepsTheOtherCallsInOrder(t *testing.T) {
 	}
 }
 
+func TestSteadyBacklogStaysInOrderAndMakesNoGarbage(t *testing.T) {
+	const backlog = 4 * maxBatch
+	var q queue
+	var pushed time.Duration
+	flow := func() {
+		for range 20 * backlog {
+			q.push(Call{deadline: pushed})
+			pushed++
+			if len(q.waiting) == backlog+maxBatch {
+				q.remove(0, maxBatch)
+			}
+		}
+	}
+
+	assert.Zero(t, testing.AllocsPerRun(3, flow))
+
+	require.Len(t, q.waiting, backlog)
+	for i, call := range q.waiting {
+		require.Equal(t, pushed-backlog+time.Duration(i), call.deadline)
+	}
+}
+
 func TestFailureStreakCountsOverlappingBatchesOnce(t *testing.T) {
 	var s failureStreak
 
