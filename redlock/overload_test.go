@@ -211,6 +211,7 @@ func TestPostponedReleaseIsSentWithoutItsCallerAndBeforeItsNextAttempt(t *testin
 			lock(name).Release(canceled)
 			return errorOf(c.TryAcquire(t.Context(), name))
 		})
+		time.Sleep(time.Second) // releases that were overtaken would outlive the test
 
 		assertNoneFailed(t, failures)
 	})
