@@ -214,8 +214,8 @@ func (g *Gate) hasRoom() bool {
 	return !g.releasesWait() && g.load(g.QuorumIsDown()) < g.limit.current
 }
 
-// hasRoomForRelease gives way after a single failed batch, so that a release takes at most two timeouts in an
-// outage. A false alarm does little harm, because the client repeats the releases that time out.
+// hasRoomForRelease gives way after a single failed batch, so that a release waits for only one earlier round in
+// an outage. A false alarm does little harm, because the client repeats the releases that time out.
 func (g *Gate) hasRoomForRelease() bool {
 	return g.load(g.quorumHasFailed(1)) < g.limit.forReleases()
 }

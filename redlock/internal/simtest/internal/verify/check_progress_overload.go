@@ -33,7 +33,7 @@ func (r *recorder) mayBeOverloaded(p *process) bool {
 	callers := 0
 	for _, c := range r.plan.Callers {
 		if c.Client == p.Number {
-			callers += len(c.Members()) * len(c.Names())
+			callers += len(c.Members()) * max(c.Many, len(c.Locks))
 		}
 	}
 	return p.Limit > 0 || 2*callers >= lowestLimit // a caller's release may still be in flight

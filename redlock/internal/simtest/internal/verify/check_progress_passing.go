@@ -57,7 +57,7 @@ func (r *recorder) overtakes(winner, waiter *call) bool {
 // allowedPasses returns how often a waiter may be overtaken, given the plan's callers of its lock.
 func (r *recorder) allowedPasses(l *lock, c *call) int {
 	callers := 0      // the callers, each counted once per slot
-	localCallers := 0 // the callers in the waiter's client
+	localCallers := 0 // the callers in the waiter's client, with their crowds
 	exclusive := true
 	for _, caller := range r.plan.Callers {
 		if !slices.Contains(caller.Locks, l.name) {
@@ -65,7 +65,7 @@ func (r *recorder) allowedPasses(l *lock, c *call) int {
 		}
 		callers += caller.SlotCount()
 		if caller.Client == c.Client {
-			localCallers++
+			localCallers += len(caller.Members())
 		}
 		if caller.Shared || caller.SlotCount() > 1 {
 			exclusive = false

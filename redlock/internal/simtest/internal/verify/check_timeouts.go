@@ -142,8 +142,11 @@ func (r *recorder) checkRelease(c *call, began time.Duration) {
 		r.checkTimeouts(c.process, opRelease, began, c.timeout)
 		return
 	}
-	took := r.Now() - began
-	r.check(callsTimeOut, took <= timeoutsPerRound*c.timeout+slack(c.timeout), c.names[0],
+	took, rounds := r.Now()-began, time.Duration(1)
+	if r.mayBeOverloaded(c.process) {
+		rounds++ // it may wait at the gate until an earlier round has timed out
+	}
+	r.check(callsTimeOut, took <= rounds*timeoutsPerRound*c.timeout+slack(c.timeout), c.names[0],
 		"Release of %v takes %v", c, took)
 }
 
