@@ -5,7 +5,7 @@ go 1.27.0
 replace github.com/quorumlock/quorumlock => ../../../..
 
 require (
-	github.com/quorumlock/quorumlock v0.0.0-20270109214238-91795c5a4d8e
+	github.com/quorumlock/quorumlock v0.0.0-20270109223534-a0e51bd06b60
 	github.com/chromedp/cdproto v0.162.10
 	github.com/chromedp/chromedp v0.25.2
 	github.com/stretchr/testify v1.12.1
