@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/internal/mutants"
@@ -18,30 +17,18 @@ func TestQuickTestsCatchEveryGoMutant(t *testing.T) {
 	overlay, err := mutants.ApplySwitched(root, mutants.ForGo()...)
 	require.NoError(t, err)
 
-	// Each subtest first adds what it needs to these, and only then runs in parallel.
-	tests := testIndex{}
-	binaries := map[string]string{}  // by folder
-	unmutated := map[string]string{} // the output of each test
-	sharedDir := t.TempDir
+	index := testIndex{}
+	runner := newMutantRunner(t)
 	for _, m := range mutants.ForGo() {
 		t.Run(m.Name, func(t *testing.T) {
-			dir := tests.folderOf(t, m)
-			if binaries[dir] == "" {
-				binary, err := overlay.BuildTest(t.Context(), filepath.Join(root, dir), sharedDir())
+			dir := index.folderOf(t, m)
+			binary := runner.binary(dir, func(outDir string) string {
+				path, err := overlay.BuildTest(t.Context(), filepath.Join(root, dir), outDir)
 				require.NoError(t, err)
-				binaries[dir] = binary
-			}
-			binary := binaries[dir]
-			if unmutated[m.Caught] == "" {
-				unmutated[m.Caught] = runTest(t, binary, dir, m.Caught)
-			}
-			require.Contains(t, unmutated[m.Caught], "--- PASS: "+m.Caught+" ", "without the mutant")
-			t.Parallel()
+				return path
+			})
 
-			out := runTest(t, binary, dir, m.Caught, "MUTANT="+m.Name)
-
-			assert.Contains(t, out, "--- FAIL: "+m.Caught+" ", "the mutant was not caught: %s", m.About)
-			assert.Empty(t, crash.FindString(out), "the test must fail by an assertion")
+			runner.assertCatches(t, binary, m.Caught, m.About, "MUTANT="+m.Name)
 		})
 	}
 }
