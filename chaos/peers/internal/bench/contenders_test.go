@@ -72,15 +72,40 @@ func TestFailedReleaseOnEtcdDoesNotCount(t *testing.T) {
 }
 
 // Each section is a table of the benchmark, and each condition is a column with its own workload.
-func TestFailedReleaseFailsEveryLoad(t *testing.T) {
+func TestFailedReleaseFailsEveryLoadWithinCapacity(t *testing.T) {
 	for _, s := range sections {
 		for _, c := range s.conditions {
+			if c.load.exceeds {
+				continue
+			}
 			clients := slices.Repeat([]locker{neverReleases}, c.load.clients)
 
 			_, err := c.load.run(t.Context(), clients, time.Millisecond)
 
 			assert.ErrorIs(t, err, errRelease, "%s: %s", s.title, c.name)
 		}
+	}
+}
+
+// Beyond a client's capacity, calls are expected to fail, so they lower the rate instead of stopping the benchmark.
+func TestFailedReleaseDoesNotCountBeyondCapacity(t *testing.T) {
+	for name, l := range map[string]load{"burst": burst(100), "overload": overload(1)} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			// Only the excess calls have a deadline, so the overload can first measure the capacity.
+			client := func(ctx context.Context, name string) (func() error, error) {
+				if _, isExcess := ctx.Deadline(); isExcess {
+					return neverReleases(ctx, name)
+				}
+				time.Sleep(100 * time.Millisecond) // keeps the capacity, and so the load, low
+				return func() error { return nil }, nil
+			}
+
+			perSecond, err := l.run(t.Context(), []locker{client}, time.Millisecond)
+
+			require.NoError(t, err)
+			assert.Equal(t, []float64{0}, perSecond)
+		})
 	}
 }
 
