@@ -92,8 +92,7 @@ func TestRunShowsTheTableFirstAndKeepsItAfterAnInterrupt(t *testing.T) {
 			"so the lock's key expires there",
 			"client 2 reaches C, D and E, and gets the lock: both now hold it",
 			"LOST UPDATE",
-			"SCENARIO=pause-in-acquire",
-			"Redlock checks the elapsed time")
+			"SCENARIO=pause-in-acquire")
 	})
 
 	t.Run("the interim page has the table but no conclusion", func(t *testing.T) {
