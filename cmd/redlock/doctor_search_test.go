@@ -20,6 +20,14 @@ func (c *cluster) eval(script string, args ...any) {
 	require.NoError(c.t, c.masters[0].Client().Eval(bounded(c.t), script+" return 1", nil, args...).Err())
 }
 
+// needSearch skips the test if doctor cannot search these servers for locks.
+func (c *cluster) needSearch() {
+	c.t.Helper()
+	if c.masters[0].Client().Eval(bounded(c.t), "return redis.acl_check_cmd and 1", nil).Val() == nil {
+		testenv.Impossible(c.t, "scripts cannot query the ACL before Redis 7")
+	}
+}
+
 func TestDoctorFindsALockInALargeDatabaseBesideASmallOne(t *testing.T) {
 	c := startServers(t, 1)
 	c.eval(fillDatabase, 1)
@@ -84,8 +92,8 @@ func TestDoctorReportsASearchThatItCouldNotFinish(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c := startServers(t, tt.masters)
-			if tt.scans && c.masters[0].Client().Eval(bounded(t), "return redis.acl_check_cmd and 1", nil).Val() == nil {
-				testenv.Impossible(t, "scripts cannot query the ACL before Redis 7")
+			if tt.scans {
+				c.needSearch()
 			}
 			c.do("ACL SETUSER locks on >PASSWORD ~* &* +@all")
 			env := envWith(c.urlsAs("locks:PASSWORD")...)

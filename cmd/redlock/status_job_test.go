@@ -121,7 +121,8 @@ func TestStatusShowsARetryAndAJobThatHasNotRunYet(t *testing.T) {
 
 func TestDoctorFinishesItsSearchBesideManyMarks(t *testing.T) {
 	t.Parallel()
-	c := startMasters(t, 1)
+	c := startServers(t, 1)
+	c.needSearch()
 	const marks = 6000 // with their counters, more keys than the search would otherwise read
 	_, err := c.masters[0].Client().Pipelined(bounded(t), func(p redis.Pipeliner) error {
 		for i := range marks {
@@ -133,7 +134,7 @@ func TestDoctorFinishesItsSearchBesideManyMarks(t *testing.T) {
 	})
 	require.NoError(t, err)
 
-	assert.NotContains(t, executeDoctor(c.env()).stdout, "could not finish its search")
+	assert.NotContains(t, executeDoctor(c.env()).stdout, "search", "the search must neither give up nor be skipped")
 }
 
 func TestStatusSaysIfItCannotReadTheLastRun(t *testing.T) {
