@@ -87,6 +87,12 @@ func TestFailedReleaseFailsEveryLoadWithinCapacity(t *testing.T) {
 	}
 }
 
+func TestFailedReleaseFailsAnOverloadThatIsMeasuringTheCapacity(t *testing.T) {
+	_, err := overload(1).run(t.Context(), []locker{neverReleases}, time.Millisecond)
+
+	assert.ErrorIs(t, err, errRelease)
+}
+
 // Beyond a client's capacity, calls are expected to fail, so they lower the rate instead of stopping the benchmark.
 func TestFailedReleaseDoesNotCountBeyondCapacity(t *testing.T) {
 	for name, l := range map[string]load{"burst": burst(100), "overload": overload(1)} {
