@@ -11,7 +11,7 @@ import (
 )
 
 // LastRelease is the commit of the last release. Each release updates it.
-const LastRelease = "bc2d963a"
+const LastRelease = "04603fd9"
 
 // BuildRelease builds programs of the release with the given commit, and returns their folder.
 // module is the folder of a module in that release, such as "." or "internal/suites/sql". args are
