@@ -39,14 +39,12 @@ func (m *Masters) Close() {
 // closeMaster tells m's worker to exit as soon as it is idle. It returns a channel that is closed
 // when the worker exits, or nil if there is no worker.
 func closeMaster(m Master) (stopped <-chan struct{}) {
-	switch m := m.(type) {
-	case *observed:
-		return closeMaster(m.Master)
-	case *Redis:
-		m.closeOnce.Do(func() { close(m.closed) })
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		return m.stopped
+	r, ok := m.(*Redis)
+	if !ok {
+		return nil
 	}
-	return nil
+	r.closeOnce.Do(func() { close(r.closed) })
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.stopped
 }

@@ -211,25 +211,6 @@ func TestSlowBatchesAreSpreadOverTheShortestTimeout(t *testing.T) {
 	}
 }
 
-func TestObserveReportsEachCallBeforeAndAfterTheMaster(t *testing.T) {
-	m := newManualMaster()
-	var events []string
-	note := func(event string) func(*Call) {
-		return func(call *Call) { events = append(events, event+call.Name) }
-	}
-	m.Masters = NewMasters([]Master{Observe(m, note("sent "), note("replied "))}, m.clock)
-
-	m.send(Request{Name: "a", Timeout: time.Second})
-	m.send(Request{Name: "b", Op: OpLook, Timeout: time.Second})
-	for _, q := range m.ready {
-		q.Take()
-		q.Settle()
-	}
-
-	assert.Equal(t, []string{"sent a", "replied a", "sent b", "replied b"}, events)
-	assert.Len(t, m.replies, 2)
-}
-
 func TestGatherReturnsAtTheLastReplyOrTheTimeout(t *testing.T) {
 	const timeout = 2500 * time.Millisecond // request i gets its reply after i+1 seconds
 	tests := []struct {

@@ -101,13 +101,10 @@ func slowLanes(m Master) int {
 // batches never wait for m's. If m is not a real server, as in a simulation, the sibling uses m
 // itself.
 func siblingOf(m Master) Master {
-	switch m := m.(type) {
-	case *Redis:
-		sibling := m.newRedis()
+	if r, ok := m.(*Redis); ok {
+		sibling := r.newRedis()
 		sibling.timeouts = new(timeouts)
 		return sibling
-	case *observed:
-		return Observe(siblingOf(m.Master), m.sent, m.replied)
 	}
 	return m
 }
