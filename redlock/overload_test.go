@@ -386,6 +386,20 @@ func TestMaxWaitCoversBothTheGateAndTheQueue(t *testing.T) {
 	})
 }
 
+// A queue and the stack that leads to it would take over a third of such a caller's memory.
+func TestCallerAtACrowdedGateHasNoQueueYet(t *testing.T) {
+	withBusyClient(t, 1, func(t *testing.T, c *busyClient) {
+		c.keepBusyFor(t, time.Second)
+		before := c.Queues()
+
+		waiting := acquireAsync(t.Context(), c.Acquire, "lock")
+		synctest.Wait()
+
+		assert.Equal(t, before, c.Queues(), "queues while the caller waits")
+		assert.NoError(t, (<-waiting).err)
+	})
+}
+
 func TestShortMaxWaitSucceedsOnABusyClient(t *testing.T) {
 	withBusyClient(t, 1, func(t *testing.T, c *busyClient) {
 		c.keepBusyFor(t, busyTimeout/2)
