@@ -7,10 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/internal/servers/masters"
 	"github.com/quorumlock/quorumlock/internal/testing/masterstest"
@@ -24,8 +22,7 @@ func fillCache(t *testing.T, servers ...*masters.Master) {
 	sendTo(t, "CONFIG SET maxmemory 8mb", servers...)
 	const fill = `for i = 1, 9000 do redis.call('SET', 'page:' .. i, string.rep('x', 1000)) end`
 	for _, server := range servers {
-		patient := server.Client().WithTimeout(time.Minute) // a busy machine needs seconds to write 9 MB
-		require.NoError(t, patient.Eval(bounded(t), fill+" return 1", nil).Err())
+		masterstest.Do(t, server.Client(), "EVAL", fill+" return 1", 0)
 		eventually(t, "the cache has evicted keys", func() bool {
 			return !strings.Contains(server.Client().Info(bounded(t), "stats").Val(), "evicted_keys:0")
 		})

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 
+	"github.com/quorumlock/quorumlock/internal/testing/masterstest"
 	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 )
 
@@ -17,7 +17,7 @@ const fillDatabase = `redis.call('SELECT', ARGV[1]) for i = 1, 30000 do redis.ca
 // eval runs a script on the first master.
 func (c *cluster) eval(script string, args ...any) {
 	c.t.Helper()
-	require.NoError(c.t, c.masters[0].Client().Eval(bounded(c.t), script+" return 1", nil, args...).Err())
+	masterstest.Do(c.t, c.masters[0].Client(), append([]any{"EVAL", script + " return 1", 0}, args...)...)
 }
 
 // needSearch skips the test if doctor cannot search these servers for locks.

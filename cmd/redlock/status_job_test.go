@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -124,15 +123,12 @@ func TestDoctorFinishesItsSearchBesideManyMarks(t *testing.T) {
 	c := startServers(t, 1)
 	c.needSearch()
 	const marks = 6000 // with their counters, more keys than the search would otherwise read
-	_, err := c.masters[0].Client().Pipelined(bounded(t), func(p redis.Pipeliner) error {
-		for i := range marks {
-			mark := keyspace.MarkName(fmt.Sprint("poller:", i%150), time.Unix(int64(i), 0))
-			p.Set(t.Context(), mark, strings.Repeat("0", 40)+" web-3"+transport.KeptSuffix, time.Hour)
-			p.Set(t.Context(), transport.CounterKey(mark), 1, time.Hour)
-		}
-		return nil
-	})
-	require.NoError(t, err)
+	var keysAndValues []any
+	for i := range marks {
+		mark := keyspace.MarkName(fmt.Sprint("poller:", i%150), time.Unix(int64(i), 0))
+		keysAndValues = append(keysAndValues, mark, lockValue+" web-3"+transport.KeptSuffix, transport.CounterKey(mark), 1)
+	}
+	c.eval(`for i = 1, #ARGV, 2 do redis.call('SET', ARGV[i], ARGV[i + 1], 'EX', 3600) end`, keysAndValues...)
 
 	assert.NotContains(t, executeDoctor(c.env()).stdout, "search", "the search must neither give up nor be skipped")
 }

@@ -109,9 +109,13 @@ func Words(command string) (words []any) {
 }
 
 // Do sends a command and returns the reply as text. Array elements are separated by spaces.
+//
+// Only [testenv.Bounded] limits the wait, and not the client's read timeout, which a bulk write can exceed on a busy
+// machine. So a fixture should write with Do, and with a script if it has many keys.
 func Do(t testing.TB, client *redis.Client, command ...any) string {
 	t.Helper()
-	reply, err := client.Do(testenv.Bounded(t), command...).Result()
+	const noTimeout = 0
+	reply, err := client.WithTimeout(noTimeout).Do(testenv.Bounded(t), command...).Result()
 	testenv.NoError(t, err)
 	if array, ok := reply.([]any); ok {
 		return strings.TrimSuffix(fmt.Sprintln(array...), "\n")

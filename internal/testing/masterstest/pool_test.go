@@ -36,6 +36,13 @@ func lend(t *testing.T, name string, do use) (used *masters.Master) {
 	return used
 }
 
+func TestDoOutlastsTheClientsReadTimeout(t *testing.T) {
+	client := Take(t, masters.Process, 1, masters.NoPersistence)[0].Client().WithTimeout(time.Millisecond)
+	const blocksFor100ms = "WAIT 1 100" // for a replica that does not exist
+
+	assert.Equal(t, "0", Do(t, client, Words(blocksFor100ms)...))
+}
+
 func TestTakeReusesAMasterWithoutItsKeys(t *testing.T) {
 	Need(t, masters.Process)
 	assertEmpty := func(t *testing.T, m *masters.Master) {
