@@ -9,6 +9,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 )
 
 var (
@@ -45,6 +47,7 @@ func TestEveryOtherFolderOfInternalShips(t *testing.T) {
 // list runs go list, and returns this module's packages, relative to its root.
 func list(t *testing.T, args ...string) (paths []string) {
 	t.Helper()
+	testenv.DependsOnPackages(t, ".", args...)
 	out, err := exec.CommandContext(t.Context(), "go", append([]string{"list"}, args...)...).Output()
 	require.NoError(t, err)
 	for path := range strings.FieldsSeq(string(out)) {

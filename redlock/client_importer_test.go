@@ -9,11 +9,14 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 )
 
 // If a type that an importer uses leads to redis.Client, the compiler generates code for that
 // client in the importer's package. The comment on the fields of Client explains how to avoid that.
 func TestImporterCompilesNoGoRedisClient(t *testing.T) {
+	testenv.DependsOnPackages(t, ".", "./testdata/importer")
 	t.Parallel()
 
 	assembly, err := exec.Command("go", "build", "-gcflags=-S", "./testdata/importer").CombinedOutput()

@@ -166,6 +166,7 @@ func TestMakeWarnsOnlyOfUnknownVariablesOnItsCommandLine(t *testing.T) {
 // dryRunMake returns the commands that make would run with this environment and these arguments.
 func dryRunMake(t *testing.T, env []string, args ...string) string {
 	t.Helper()
+	testenv.DependsOnFiles(t, "../../Makefile", "../../internal/scripts")
 	cmd := exec.CommandContext(t.Context(), "make", append([]string{"-n", "-C", "../.."}, args...)...)
 	cmd.Env = append(append(os.Environ(), "MAKEFLAGS="), env...)
 	out, err := cmd.CombinedOutput()

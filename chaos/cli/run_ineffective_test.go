@@ -48,6 +48,7 @@ func buildWithIneffectiveFaults(t *testing.T) string {
 	// A step adds nothing to the clock.
 	overlay[library] = strings.Replace(string(source), "int64_t by = ", "int64_t by = 0 * ", 1)
 
+	testenv.DependsOnPackages(t, ".", "../../cmd/chaos")
 	program, err := overlay.Build(t.Context(), "../../cmd/chaos", t.TempDir())
 	require.NoError(t, err)
 	return program

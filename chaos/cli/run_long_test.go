@@ -88,5 +88,7 @@ func TestRunDoesNotBlameRedisPy(t *testing.T) {
 
 // redisPy returns the command of the example lock that uses redis-py, or skips the test.
 func redisPy(t *testing.T) string {
-	return testenv.Python(t, "redis") + " ../../chaos/examples/redis_py.py"
+	const script = "../../chaos/examples/redis_py.py"
+	testenv.DependsOnFiles(t, script)
+	return testenv.Python(t, "redis") + " " + script
 }

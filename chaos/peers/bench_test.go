@@ -20,6 +20,7 @@ import (
 func TestBenchPrintsEveryMeasurement(t *testing.T) {
 	testenv.RedisServer(t)
 	redlock := filepath.Join(t.TempDir(), "redlock")
+	testenv.DependsOnPackages(t, "../..", "./cmd/redlock")
 	out, err := exec.Command("go", "build", "-C", "../..", "-buildvcs=false", "-o", redlock, "./cmd/redlock").CombinedOutput()
 	require.NoError(t, err, "%s", out)
 

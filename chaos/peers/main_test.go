@@ -15,9 +15,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/peers/internal/locks"
+	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 )
 
 func TestListIncludesLibraryVersions(t *testing.T) {
+	testenv.DependsOnPackages(t, ".", ".")
 	out, err := exec.Command("go", "run", ".", "list").Output() // a test binary does not know the versions
 	require.NoError(t, err)
 
@@ -64,6 +66,7 @@ func TestLockProgramExcludesOtherClients(t *testing.T) {
 
 // testExampleLock builds the lock program in ./example, and tests it on the given Redis masters.
 func testExampleLock(t *testing.T, addrs []string) {
+	testenv.DependsOnPackages(t, ".", "./example")
 	example := filepath.Join(t.TempDir(), "example")
 	out, err := exec.Command("go", "build", "-buildvcs=false", "-o", example, "./example").CombinedOutput()
 	require.NoError(t, err, "%s", out)

@@ -19,6 +19,7 @@ import (
 func TestClientPassesTheRedsyncTestSuite(t *testing.T) {
 	t.Parallel()
 	testenv.RedisServer(t)
+	testenv.DependsOnPackages(t, ".", "-test", "./testdata/redsync")
 	// These tests need an extension that creates a lock, and a release by another process.
 	const unsupported = "^(TestSetNXOnExtendAcquiresLockWhenKeyIsExpired|TestMutexLockUnlockSplit)$"
 	cmd := exec.CommandContext(t.Context(), "go", "test", "-count=1", "-v", "-vet=off",

@@ -58,6 +58,7 @@ func TestFullDoctorStepsKeepAllLocksOnRealServers(t *testing.T) {
 // buildRedlock builds the redlock command, and returns its path.
 func buildRedlock(t *testing.T) string {
 	t.Helper()
+	testenv.DependsOnPackages(t, ".", "../../cmd/redlock")
 	program := filepath.Join(t.TempDir(), "redlock")
 	output, err := exec.Command("go", "build", "-buildvcs=false", "-o", program, "../../cmd/redlock").CombinedOutput()
 	require.NoError(t, err, "%s", output)

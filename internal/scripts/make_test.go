@@ -134,10 +134,7 @@ func runRecipe(t *testing.T, command string, args ...string) string {
 // runMake runs make in the repository's root, and returns its output.
 func runMake(t *testing.T, args ...string) string {
 	t.Helper()
-	for _, folder := range []string{".", "../.."} {
-		_, err := os.ReadDir(folder) // the test cache does not see the files that a child process reads
-		require.NoError(t, err)
-	}
+	testenv.DependsOnFiles(t, ".", "../../Makefile")
 
 	args = append(args, "--no-print-directory") // make prints it if the tests themselves run under make
 	cmd := exec.CommandContext(t.Context(), testenv.Program(t, "make"), args...)

@@ -21,6 +21,7 @@ import (
 // script finds names that are never defined or never used.
 func TestScriptsPassTheLinter(t *testing.T) {
 	luacheck := testenv.Program(t, "luacheck")
+	testenv.DependsOnFiles(t, "scripts")
 	lint := func(input string, args ...string) {
 		args = append(args, "--std", "lua51", "--max-line-length", "120", "--no-color")
 		args = append(args, "--read-globals", "redis", "bit", "KEYS", "ARGV")

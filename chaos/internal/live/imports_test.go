@@ -7,12 +7,15 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 )
 
 // Real runs are evidence for the simulation only if they do not depend on it.
 func TestLiveImportsNoSimulation(t *testing.T) {
 	const module = "github.com/quorumlock/quorumlock/"
 	const format = `{{.ImportPath}} {{join .Deps " "}}`
+	testenv.DependsOnPackages(t, ".", "./...")
 	out, err := exec.CommandContext(t.Context(), "go", "list", "-f", format, "./...").Output()
 	require.NoError(t, err)
 	firstPackage, _, _ := strings.Cut(string(out), " ")

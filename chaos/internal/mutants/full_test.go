@@ -33,8 +33,7 @@ func searchFor(m mutants.Mutant) (args []string, failure string) {
 // A judge is one of simtest's checkers. A checker that cannot fail proves nothing, so each must catch
 // a deliberate bug without the help of the others.
 func TestFullEachJudgeCatchesItsMutant(t *testing.T) {
-	binary, err := overlayForJudges(t).BuildTest(t.Context(), simtest, t.TempDir())
-	require.NoError(t, err)
+	binary := buildTests(t, overlayForJudges(t), simtest, t.TempDir())
 
 	for _, m := range mutants.ForJudges() {
 		t.Run(m.Caught+"/"+m.Name, func(t *testing.T) {

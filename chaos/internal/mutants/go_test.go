@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/chaos/internal/mutants"
-	_ "github.com/quorumlock/quorumlock/chaos/internal/sim" // so that a change of what is mutated runs the test again
 )
 
 // The test that a mutant names must pass without it, and fail with it.
@@ -22,11 +21,7 @@ func TestQuickTestsCatchEveryGoMutant(t *testing.T) {
 	for _, m := range mutants.ForGo() {
 		t.Run(m.Name, func(t *testing.T) {
 			dir := index.folderOf(t, m)
-			binary := runner.binary(dir, func(outDir string) string {
-				path, err := overlay.BuildTest(t.Context(), filepath.Join(root, dir), outDir)
-				require.NoError(t, err)
-				return path
-			})
+			binary := runner.binary(dir, func(outDir string) string { return buildTests(t, overlay, filepath.Join(root, dir), outDir) })
 
 			runner.assertCatches(t, binary, m.Caught, m.About, "MUTANT="+m.Name)
 		})

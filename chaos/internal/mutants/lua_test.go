@@ -3,7 +3,6 @@
 package mutants_test
 
 import (
-	"os"
 	"path/filepath"
 	"testing"
 
@@ -30,13 +29,7 @@ func TestQuickTestsCatchEveryLuaMutant(t *testing.T) {
 // buildWithLuaSwitch compiles the tests of p in dir, such that the environment selects a mutant.
 func buildWithLuaSwitch(t *testing.T, p mutants.ScriptPackage, dir string) (binary string) {
 	t.Helper()
-	pkg := filepath.Join(root, p.Dir)
-	_, err := os.ReadDir(pkg) // so that a change of its tests invalidates go test's cache
-	require.NoError(t, err)
-
 	overlay, err := p.Overlay(root)
 	require.NoError(t, err)
-	binary, err = overlay.BuildTest(t.Context(), pkg, dir)
-	require.NoError(t, err)
-	return binary
+	return buildTests(t, overlay, filepath.Join(root, p.Dir), dir)
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 	"github.com/quorumlock/quorumlock/internal/testing/testnet"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
@@ -70,6 +71,7 @@ func f(ctx context.Context, client *redlock.Client, name string, work func(conte
 // assertCompiles parses and type-checks a Go file.
 func assertCompiles(t *testing.T, source string) {
 	t.Helper()
+	testenv.DependsOnPackages(t, ".", "../../../redlock")
 	files := token.NewFileSet()
 	file, err := parser.ParseFile(files, "advice.go", source, 0)
 	require.NoError(t, err, source)

@@ -44,8 +44,7 @@ func makeResults(t *testing.T, r Results, properties string) (read func(page str
 	}
 
 	const source = "../../../internal/scripts/results"
-	_, err = os.ReadDir(source) // the test cache does not see the files that a child process reads
-	require.NoError(t, err)
+	testenv.DependsOnPackages(t, ".", source)
 	program := filepath.Join(folder, "results")
 	out, err := exec.Command("go", "build", "-buildvcs=false", "-o", program, source).CombinedOutput()
 	require.NoError(t, err, "go build:\n%s", out)

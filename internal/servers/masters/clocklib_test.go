@@ -22,6 +22,7 @@ import (
 func buildProbe(t *testing.T) (path string) {
 	t.Helper()
 	path = filepath.Join(t.TempDir(), "probe")
+	testenv.DependsOnFiles(t, "testdata/probe.c")
 	out, err := exec.Command(testenv.Compiler(t), "-o", path, filepath.Join("testdata", "probe.c")).CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	return path

@@ -81,6 +81,7 @@ func TestPowerLossLosesWritesSinceTheLastFsyncOnEachKind(t *testing.T) {
 func TestPowerLossLosesAWriteThatASlowFsyncPostponed(t *testing.T) {
 	masterstest.NeedClock(t, masters.Process) // shows that the server loads a preloaded library
 	library := filepath.Join(t.TempDir(), "stalled_fsync.so")
+	testenv.DependsOnFiles(t, "testdata/stalled_fsync.c")
 	out, err := exec.Command(testenv.Compiler(t), "-shared", "-fPIC", "-o", library, "testdata/stalled_fsync.c").CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	m := masterstest.Start(t, masters.Config{Kind: masters.Process, N: 1, Dir: t.TempDir(), Persistence: masters.AOFEverysec})[0]

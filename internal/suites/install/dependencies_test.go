@@ -42,10 +42,7 @@ func TestOnlyTestsDependOnTestify(t *testing.T) {
 
 	for _, goMod := range append(adapters, "go.mod") {
 		t.Run(goMod, func(t *testing.T) {
-			module := filepath.Dir(goMod)
-			testenv.Modules(t, filepath.Join(checkout, module), "./...")
-
-			packages := listDependencies(t, module, "./...")
+			packages := listDependencies(t, filepath.Dir(goMod), "./...")
 
 			require.Contains(t, packages, "quorumlock/redlock\n", "the list must include the lock")
 			assert.Empty(t, testify.FindAllString(packages, -1), "imported by a file that is not a test")
@@ -121,6 +118,7 @@ func importsOutsideTests(t *testing.T) map[string][]string {
 // listDependencies returns the output of go list -deps in a folder of the checkout.
 func listDependencies(t *testing.T, folder string, args ...string) string {
 	t.Helper()
+	testenv.DependsOnPackages(t, filepath.Join(checkout, folder), args...)
 	list := exec.Command("go", append([]string{"list", "-buildvcs=false", "-deps"}, args...)...)
 	list.Dir = filepath.Join(checkout, folder)
 	out, err := list.CombinedOutput()

@@ -136,6 +136,7 @@ func buildProgram(t *testing.T, source string) (program string) {
 	t.Helper()
 	program = filepath.Join(t.TempDir(), "readme")
 	require.NoError(t, os.WriteFile(program+".go", []byte(source), 0o644))
+	testenv.DependsOnPackages(t, checkout, program+".go")
 	t.Setenv("PROGRAM", program)
 	mustRun(t, checkout, `go build -ldflags '-s -w' -o "$PROGRAM" "$PROGRAM.go"`)
 	return program

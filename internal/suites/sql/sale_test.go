@@ -15,6 +15,7 @@ import (
 
 func TestFirstGuideProgramNumbersItsSalesAndPassesTheManualsTest(t *testing.T) {
 	t.Parallel()
+	testenv.DependsOnPackages(t, ".", "./sale", "github.com/quorumlock/quorumlock/redlock/redlocktest")
 	env := append(os.Environ(), "DATABASE_URL="+postgresDSN(t), "REDLOCK_MASTERS=redis://"+miniredis.RunT(t).Addr())
 
 	for _, want := range []string{"sold mug number 1\n", "sold mug number 2\n"} {

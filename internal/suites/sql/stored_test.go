@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorumlock/quorumlock/internal/lockctx"
+	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
@@ -65,6 +66,7 @@ func testOpensStoredHolderColumn(d database) {
 // Each lock must find its stored row, instead of adding a new one.
 func testOpensStoredTables(d tokenTable) {
 	file := strings.Replace(d.driver, "pgx", "postgres", 1) + ".sql"
+	testenv.DependsOnFiles(d, fixtures)
 	dumps, err := filepath.Glob(fixtures + "*/" + file)
 	require.NoError(d, err)
 	require.NotEmpty(d, dumps, "fixtures that have %s", file)
@@ -128,6 +130,7 @@ func (d tokenTable) addHolderColumn(locked context.Context) {
 // restore replaces a table with that of a file, which has one statement on each line.
 func (d database) restore(table, dump string) {
 	d.Helper()
+	testenv.DependsOnFiles(d, dump)
 	statements, err := os.ReadFile(dump)
 	require.NoError(d, err)
 	d.exec(`DROP TABLE ` + table)

@@ -17,7 +17,7 @@ import (
 func TestTableGuardsEnt(t *testing.T) {
 	t.Parallel()
 	dsn := postgresDSN(t)
-	testenv.Modules(t, ".", "tool")
+	testenv.DependsOnPackages(t, ".", "tool", "github.com/quorumlock/quorumlock/redlock/fence")
 
 	dir := t.TempDir()
 	require.NoError(t, os.CopyFS(dir, os.DirFS("testdata/ent")))

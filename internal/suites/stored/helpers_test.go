@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -17,7 +16,6 @@ import (
 	"github.com/quorumlock/quorumlock/internal/lockctx"
 	"github.com/quorumlock/quorumlock/internal/servers/masters"
 	"github.com/quorumlock/quorumlock/internal/testing/masterstest"
-	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -67,16 +65,5 @@ func takeMasters(t *testing.T) []*masters.Master {
 // buildCheckout builds programs of the checkout's root module, and returns their folder.
 func buildCheckout(t *testing.T, packages ...string) (bin string) {
 	t.Helper()
-	root := checkout(t)
-	testenv.Modules(t, root, packages...)
-
-	// The test cache does not see the files that child processes read, so list them in this process.
-	visit := func(_ string, _ fs.DirEntry, err error) error { return err }
-	sources := mustRun(t, root, append([]string{"go", "list", "-deps", "-f", "{{.Dir}}"}, packages...)...)
-	for dir := range strings.SplitSeq(sources, "\n") {
-		if strings.HasPrefix(dir, root) {
-			require.NoError(t, filepath.WalkDir(dir, visit))
-		}
-	}
-	return build(t, root, packages...)
+	return build(t, checkout(t), packages...)
 }

@@ -41,7 +41,7 @@ func checkout(t testing.TB) string {
 
 func build(t testing.TB, dir string, args ...string) (bin string) {
 	t.Helper()
-	testenv.Modules(t, dir, args...)
+	testenv.DependsOnPackages(t, dir, args...)
 	bin = t.TempDir()
 	mustRun(t, dir, append([]string{"go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", bin}, args...)...)
 	return bin

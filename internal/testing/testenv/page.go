@@ -22,8 +22,7 @@ type Page struct {
 // ReadPage reads the file at path, which is relative to the test's package.
 func ReadPage(t testing.TB, path string) Page {
 	t.Helper()
-	// The test cache ignores files outside a nested module, unless their path starts inside it.
-	os.Stat(packageDir + "/" + path)
+	track(path) // it may be outside a nested module
 	text, err := os.ReadFile(path)
 	NoError(t, err)
 	return NewPage(t, path, string(text))

@@ -99,6 +99,7 @@ func find(try trial, names ...string) (string, error) {
 		if err != nil {
 			continue
 		}
+		track(path) // an upgrade may replace the program
 		result, _ := trials.LoadOrStore(path, sync.OnceValue(func() error { return try.run(path) }))
 		if err = result.(func() error)(); err == nil {
 			return path, nil

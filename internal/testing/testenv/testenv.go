@@ -9,8 +9,6 @@ package testenv
 import (
 	"fmt"
 	"os"
-	"os/exec"
-	"strings"
 	"testing"
 )
 
@@ -23,15 +21,6 @@ const (
 	// skipsVar names a file that collects skip reasons, which go test prints only with -v.
 	skipsVar = "QUORUMLOCK_SKIPS"
 )
-
-// Modules skips the test if building packages in dir would require a download.
-func Modules(t testing.TB, dir string, packages ...string) {
-	t.Helper()
-	out, _ := exec.Command("go", append([]string{"-C", dir, "list", "-deps"}, packages...)...).CombinedOutput()
-	if strings.Contains(string(out), "GOPROXY=off") { // leave other errors for the build to report
-		Missing(t, "the module cache lacks dependencies; run make test-all to download them")
-	}
-}
 
 // Missing skips a test because a prerequisite is missing, or fails it if [RequireVar] is set to 1.
 func Missing(t testing.TB, reason string) {
@@ -56,16 +45,4 @@ func Impossible(t testing.TB, reason string) {
 		NoError(t, err)
 	}
 	t.Skipf("NOT TESTED: %s", reason)
-}
-
-var packageDir, _ = os.Getwd() // captured before any test can change it
-
-// preventCaching registers the test binary as an input to the test. Because go test deletes the
-// binary after the run, the cached inputs never match again. The cache ignores paths that do not
-// start inside the module, which is also why it would not notice a newly installed program.
-func preventCaching(t testing.TB) {
-	binary, err := os.Executable()
-	NoError(t, err)
-	const maxDepth = 64 // extra ".." elements stop at the root
-	os.Stat(packageDir + strings.Repeat("/..", maxDepth) + binary)
 }

@@ -49,6 +49,7 @@ func startRedisServer(t *testing.T) server {
 	dir := filepath.Dir(socket)
 
 	// Build the library, which reads the time from a file that the test writes.
+	testenv.DependsOnFiles(t, "testdata/stopped.c")
 	compile := exec.Command(compiler, "-shared", "-fPIC", "-o", filepath.Join(dir, "stopped.so"), "testdata/stopped.c")
 	out, err := compile.CombinedOutput()
 	require.NoError(t, err, "%s", out)

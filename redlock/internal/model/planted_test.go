@@ -12,6 +12,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 )
 
 // The models decide with the production code, so a bug in package vote must produce a counterexample.
@@ -79,6 +81,7 @@ func TestFullModelsFindBugsInVote(t *testing.T) {
 			wrong: ")",
 		},
 	}
+	testenv.DependsOnPackages(t, ".", "-test", "-tags", "long", ".")
 	for _, bug := range bugs {
 		t.Run(bug.name, func(t *testing.T) {
 			overlay := overlayWithBug(t, bug.file, bug.right, bug.wrong)

@@ -28,6 +28,14 @@ var testEngine = sync.OnceValues(func() (*play.Engine, error) {
 	return play.Build(context.Background(), "../../../..")
 })
 
+func buildEngine(t *testing.T) *play.Engine {
+	t.Helper()
+	testenv.DependsOnFiles(t, "../../play/wasm") // the test links the rest of the engine
+	engine, err := testEngine()
+	require.NoError(t, err)
+	return engine
+}
+
 // A player uses the playground in a browser tab, as a reader would.
 type player struct {
 	*testing.T
@@ -47,8 +55,7 @@ func reportSaver(r report.Results, stories []report.Story) pageSaver {
 func openPlayground(t *testing.T, width int64, save pageSaver) player {
 	t.Helper()
 	needBrowser(t)
-	engine, err := testEngine()
-	require.NoError(t, err)
+	engine := buildEngine(t)
 	path := filepath.Join(t.TempDir(), "page.html")
 	require.NoError(t, save(path, engine))
 

@@ -365,8 +365,7 @@ func TestPageOpensEachKindOfCellInThePlayground(t *testing.T) {
 }
 
 func TestPageWithThePlaygroundIsBelowTenMegabytes(t *testing.T) {
-	engine, err := testEngine()
-	require.NoError(t, err)
+	engine := buildEngine(t)
 	r, stories := runs.Largest()
 	path := filepath.Join(t.TempDir(), "report.html")
 
