@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/external/testlock"
 	"github.com/quorumlock/quorumlock/chaos/internal/suite"
 	"github.com/quorumlock/quorumlock/internal/testing/testenv"
@@ -22,6 +23,8 @@ type lockCase struct {
 	variants string // the lock's bugs and quirks, separated by spaces
 	scenario string
 	want     string // text that the output must contain
+
+	afterBasics bool // the basic rules run first, as in a run of all scenarios
 }
 
 // oneMaster is the number of masters of a plain Redis lock.
@@ -56,7 +59,11 @@ func assertVerdicts(t *testing.T, parallelism int, want status, cases []lockCase
 		running.Go(func() {
 			defer func() { <-slots }()
 			t.Run(fmt.Sprint(c.masters, " ", c.variants), func(t *testing.T) {
-				assertVerdict(t, testlock.Command(c.masters, c.variants), c.scenario, want, c.want)
+				options := suite.Options{Scenario: c.scenario}
+				if c.afterBasics {
+					options = suite.Options{Omit: func(s chaos.Scenario) bool { return !s.Basic && s.Name != c.scenario }}
+				}
+				assertVerdictWith(t, testlock.Command(c.masters, c.variants), options, want, c.want)
 			})
 		})
 	}
@@ -67,20 +74,20 @@ func assertVerdicts(t *testing.T, parallelism int, want status, cases []lockCase
 // must blame the lock if and only if the wanted status is unexpected.
 func assertVerdict(t *testing.T, command, scenario string, want status, wantText string) {
 	t.Helper()
+	assertVerdictWith(t, command, suite.Options{Scenario: scenario}, want, wantText)
+}
+
+// assertVerdictWith is assertVerdict for the scenarios that options select.
+func assertVerdictWith(t *testing.T, command string, options suite.Options, want status, wantText string) {
+	t.Helper()
 	nodes := "embedded"
-	if scenario == allScenarios { // some scenarios need real masters
+	if options.Scenario == allScenarios { // some scenarios need real masters
 		nodes = "process"
 		testenv.RedisServer(t)
 	}
+	options.Locks, options.Scheme = []string{"mine=" + command}, "mine"
+	options.Guard, options.Resource, options.Jobs = "no-guard", "memory", 8
 	var out strings.Builder
-	options := suite.Options{
-		Scenario: scenario,
-		Scheme:   "mine",
-		Guard:    "no-guard",
-		Resource: "memory",
-		Jobs:     8,
-		Locks:    []string{"mine=" + command},
-	}
 
 	err := runSuite(t.Context(), &out, runFlags{nodes: nodes, out: t.TempDir(), Options: options})
 
