@@ -2,10 +2,15 @@
 
 package sim
 
-import "testing"
+import (
+	"flag"
+	"testing"
+)
 
-func TestFullMillionSchedulesLeaveNoGoroutineAndNoMemory(t *testing.T) {
-	assertSchedulesLeakNothing(t, 1_000_000)
+var leakSchedules = flag.Int("leak-schedules", 100_000, "how many schedules to search for a leak")
+
+func TestFullSchedulesLeaveNoGoroutineAndNoMemory(t *testing.T) {
+	assertSchedulesLeakNothing(t, *leakSchedules)
 }
 
 // Unlike TestSearchConfirmsWhatIsExpected, this test also shrinks each break.

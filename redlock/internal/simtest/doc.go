@@ -11,7 +11,7 @@
 //	# Run the plans for the first seeds, and the scenario tests.
 //	go test ./redlock/internal/simtest
 //	# Search more seeds; -from sets the starting seed.
-//	go test ./redlock/internal/simtest -run TestSearch -for 10m
+//	go test ./redlock/internal/simtest -run TestSearch -seeds 3000
 //	# Run a single plan; -wire adds the Redis commands to its trace.
 //	go test ./redlock/internal/simtest -run TestSearch -plan FILE
 //	# Run scenarios with more seeds; -from and -wire work here too.

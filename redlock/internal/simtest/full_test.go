@@ -8,7 +8,6 @@ import (
 	"runtime"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/internal/simtest/internal/random"
@@ -16,7 +15,7 @@ import (
 
 // These tests repeat those of the other files with more seeds or at a larger scale.
 
-func TestFullSearchFindsNoViolation(t *testing.T) { searchFor(t, 10*time.Minute) }
+func TestFullSearchFindsNoViolation(t *testing.T) { search(t, 3000) }
 
 // The listed tests are those whose situations vary most from seed to seed.
 func TestFullSituationsHoldWithMoreSeeds(t *testing.T) {

@@ -11,7 +11,6 @@ import (
 	"runtime/debug"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/redis/go-redis/v9/logging"
 	"github.com/stretchr/testify/require"
@@ -23,34 +22,30 @@ import (
 
 var (
 	from        = flag.Uint64("from", 0, "the first seed of the search")
-	seedCount   = flag.Uint64("seeds", quickSeeds, "how many seeds to run")
-	duration    = flag.Duration("for", 0, "search for this long")
+	seedCount   = flag.Uint64("seeds", coveringSeeds/slowdown, "how many seeds to run")
 	planFile    = flag.String("plan", "", "run only the plan in this `file`")
 	wire        = flag.Bool("wire", false, "add each Redis command to the event log")
 	onlyChecker = flag.String("judge", "", "report only the checkers whose names match this `regexp`")
 	survey      = flag.Bool("survey", false, "continue after a failure, and print only its last line")
 )
 
-// quickSeeds is the number of plans in a search without flags.
-const quickSeeds = 250 / slowdown
+// coveringSeeds is a number of plans that reach every checker, step and call.
+const coveringSeeds = 250
 
 // The search generates a random plan of clients, calls and faults from each seed, and runs it under
 // the checkers of all documented guarantees.
 func TestSearchFindsNoViolation(t *testing.T) {
-	switch {
-	case *planFile != "":
+	if *planFile != "" {
 		replay(t, *planFile)
-	case *duration > 0:
-		searchFor(t, *duration)
-	default:
-		searchSeeds(t)
+		return
 	}
+	search(t, *seedCount)
 }
 
-// searchSeeds runs the plans that -from and -seeds select, and checks what they have covered.
-func searchSeeds(t *testing.T) {
+// search runs the plans of count seeds, starting at -from, and checks what they have covered.
+func search(t *testing.T, count uint64) {
 	var covered verify.Coverage
-	for seed := *from; seed < *from+*seedCount; seed++ {
+	for seed := *from; seed < *from+count; seed++ {
 		coverage, proceed := trySeed(t, seed)
 		if !proceed {
 			return
@@ -58,21 +53,9 @@ func searchSeeds(t *testing.T) {
 		covered.Add(coverage)
 	}
 
-	enoughPlans := slowdown == 1 && *seedCount >= quickSeeds // fewer plans cannot cover everything
-	if enoughPlans && !t.Failed() {
+	if count >= coveringSeeds && !t.Failed() {
 		checkCoverage(t, covered)
 	}
-}
-
-// searchFor runs the plans of consecutive seeds for the duration d.
-func searchFor(t *testing.T, d time.Duration) {
-	seed := *from
-	for end := time.Now().Add(d); time.Now().Before(end); seed++ {
-		if _, proceed := trySeed(t, seed); !proceed {
-			break
-		}
-	}
-	t.Logf("ran the seeds %d to %d", *from, seed)
 }
 
 // trySeed runs the plan of a seed. It returns what the plan has covered, and whether the search
