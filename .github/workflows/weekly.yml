@@ -26,6 +26,8 @@ jobs:
           run: |
             .ci/install
             make test-full
+            go test ./redlock/internal/simtest -timeout 1h -run TestSearch -seeds 3000 -from ${{ github.run_number }}0000
+            go test ./chaos/internal/sim -timeout 1h -tags long,full -run FullSchedules -leak-schedules 1000000
             make properties SEED=${{ github.run_number }}
 
   vulnerabilities:
@@ -71,4 +73,4 @@ jobs:
           run: |
             .ci/install
             make test
-            make test-outside PACKAGES=internal/suites/sql/...
+            make test PACKAGES=internal/suites/sql/...

@@ -1,4 +1,4 @@
-//go:build unix && !race && long
+//go:build long && unix && !race
 
 // The test builds a program of its own, which the race detector would not watch.
 

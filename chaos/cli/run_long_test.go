@@ -1,4 +1,4 @@
-//go:build unix && (long || full)
+//go:build long && unix
 
 package cli
 

@@ -1,8 +1,7 @@
-//go:build unix && !race && (long || full)
+//go:build long && unix && !race
 
 // Some of these bugs show only as a difference of one millisecond, which the race detector's
-// overhead hides. TestRunDoesNotBlameACorrectLock runs the same scenarios in make test-race, but CI
-// skips it under the race detector to save time. So run that target yourself after changing them.
+// overhead hides.
 
 package cli
 

@@ -10,6 +10,7 @@
 // commands is a shell script, and the others are Go commands:
 //
 //	test, gotest/   make test, and most test-... targets
+//	steps           make test-all and make test-full
 //	properties      make properties
 //	lint, gofmt     make lint
 //	results/        make results

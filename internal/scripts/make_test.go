@@ -94,7 +94,7 @@ func TestMakeRunsGoInACloneOfAnotherUser(t *testing.T) {
 			t.Setenv("GOENV", tt.goenv)
 
 			// go list asks git about a main package as go build does, but compiles nothing.
-			out := runRecipe(t, "go list ./internal/testing/testnames && go env GOFLAGS", tt.arguments...)
+			out := runRecipe(t, "go list ./internal/scripts/gotest && go env GOFLAGS", tt.arguments...)
 
 			assert.Contains(t, out, usersFlags)
 		})
@@ -111,6 +111,15 @@ func TestMakeLetsGoRecordTheCommitIfGitReadsTheClone(t *testing.T) {
 	out := runRecipe(t, "go env GOFLAGS")
 
 	assert.NotContains(t, out, "-buildvcs")
+}
+
+func TestStepsContinueAfterAFailureAndNameIt(t *testing.T) {
+	testenv.DependsOnFiles(t, "steps")
+
+	out, err := exec.CommandContext(t.Context(), "./steps", "first", "false", "second", "true").CombinedOutput()
+
+	assert.EqualError(t, err, "exit status 1")
+	assert.Regexp(t, `Summary:\n== first: FAILED in \d+ s\n== second: passed in \d+ s\n$`, string(out))
 }
 
 // harnessArguments runs make with args, and returns the arguments that it passes to the harness.

@@ -1,4 +1,4 @@
-//go:build full && !race
+//go:build full
 
 package transport_test
 

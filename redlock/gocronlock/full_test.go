@@ -27,7 +27,7 @@ import (
 
 // ticks is how many ticks TestFullLockerStartsOneJobPerTick counts. For a long run:
 //
-//	go test -tags full -run PerTick -ticks 300
+//	go test -tags long,full -run PerTick -ticks 300
 var ticks = flag.Int("ticks", 10, "how many ticks to count")
 
 // Three schedulers have clocks that are up to 200 ms apart. Some die in the middle of a job, and masters restart

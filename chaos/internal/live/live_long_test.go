@@ -1,4 +1,4 @@
-//go:build long || full
+//go:build long
 
 package live_test
 

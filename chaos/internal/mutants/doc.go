@@ -26,7 +26,7 @@
 //
 // The test of the judges takes minutes, and prints the seed at which each mutant was found:
 //
-//	go test -v -tags full -run EachJudge ./chaos/internal/mutants
+//	go test -v -tags long,full -run EachJudge ./chaos/internal/mutants
 //
 // # Writing a mutant
 //

@@ -3,6 +3,8 @@
 //
 //	gotest 'FOLDER...' [FLAG of go test]...
 //
+// A folder may end in "...", as a package pattern does. A leading "-" leaves its packages out.
+//
 // It imports only the standard library, because it is compiled before the first test can start.
 package main
 
@@ -45,11 +47,17 @@ func run(ctx context.Context, stdout io.Writer, folders, flags []string) error {
 	defer os.Remove(skips.Name())
 	defer skips.Close()
 
+	patterns := patternsByModule(os.DirFS("."), folders)
+	for module := range patterns {
+		// A test may build programs of any of these modules, but must not download anything. If this
+		// fails, go test reports the cause.
+		exec.Command("go", "-C", module, "list", "-deps", "./...", "tool").Run()
+	}
+
 	var failed []string
-	packages := packagesByModule(os.DirFS("."), folders)
-	for _, module := range slices.Sorted(maps.Keys(packages)) {
-		args := slices.Concat(defaultFlags(), addTags(flags, os.Getenv("QUORUMLOCK_TAGS")), packages[module])
-		if err := testModule(stdout, module, args, skips.Name()); err != nil {
+	flags = slices.Concat(defaultFlags(), addTags(flags, os.Getenv("QUORUMLOCK_TAGS")))
+	for _, module := range slices.Sorted(maps.Keys(patterns)) {
+		if err := testModule(stdout, module, patterns[module], flags, skips.Name()); err != nil {
 			failed = append(failed, module+"/go.mod")
 		}
 		if ctx.Err() != nil {
@@ -69,15 +77,12 @@ func run(ctx context.Context, stdout io.Writer, folders, flags []string) error {
 }
 
 // testModule runs go test in one module. The go command prints the reason for a failure itself.
-func testModule(stdout io.Writer, module string, args []string, skipsFile string) error {
-	// Tests build programs but must not download anything, so fetch the dependencies first.
-	download := exec.Command("go", "-C", module, "list", "-deps", "./...")
-	download.Stderr = os.Stderr
-	if err := download.Run(); err != nil {
+func testModule(stdout io.Writer, module string, patterns, flags []string, skipsFile string) error {
+	packages, err := applyExclusions(module, patterns)
+	if err != nil || len(packages) == 0 {
 		return err
 	}
-
-	test := exec.Command("go", append([]string{"-C", module, "test"}, args...)...)
+	test := exec.Command("go", slices.Concat([]string{"-C", module, "test"}, flags, packages)...)
 	test.Stdout, test.Stderr = stdout, os.Stderr
 	test.Env = append(os.Environ(), "QUORUMLOCK_SKIPS="+skipsFile)
 	return test.Run()
@@ -88,7 +93,6 @@ func defaultFlags() []string {
 	// process and port limits do not grow with the CPU count. GOMAXPROCS honors a container's quota.
 	jobs := min(runtime.GOMAXPROCS(0), 8) + 3
 	return []string{
-		"-count", "1",
 		"-vet", "off", // make lint runs it
 		"-p", strconv.Itoa(jobs),
 		"-timeout", "15m",

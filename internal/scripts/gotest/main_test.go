@@ -10,14 +10,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestPackagesByModuleAssignsEachFolderToItsModuleInOrder(t *testing.T) {
+func TestPatternsByModuleAssignsEachFolderToItsModuleInOrder(t *testing.T) {
 	repo := fstest.MapFS{"go.mod": {}, "lock/adapter/go.mod": {}}
-	folders := []string{"lock/...", "...", "./lock/adapter/", "lock/adapter/inner/...", "lock/adapters"}
+	folders := []string{"lock/...", "...", "./lock/adapter/", "lock/adapter/inner/...", "lock/adapters", "-lock/slow"}
 
-	got := packagesByModule(repo, folders)
+	got := patternsByModule(repo, folders)
 
 	assert.Equal(t, map[string][]string{
-		".":            {"./lock/.../", "./.../", "./lock/adapters/"},
+		".":            {"./lock/.../", "./.../", "./lock/adapters/", "-./lock/slow/"},
 		"lock/adapter": {"./", "./inner/.../"},
 	}, got)
 }
@@ -47,4 +47,20 @@ func TestRunContinuesAfterAFailedModuleAndCountsTheSkips(t *testing.T) {
 
 	assert.EqualError(t, err, "FAIL in ./go.mod")
 	assert.Regexp(t, `\nok\s+nested.*\nNOT TESTED: .*\n +1 no cc\n +2 no java\n$`, out.String())
+}
+
+func TestRunLeavesOutTheFoldersWithAMinus(t *testing.T) {
+	t.Chdir(t.TempDir())
+	require.NoError(t, os.CopyFS(".", fstest.MapFS{
+		"go.mod":             {Data: []byte("module root\ngo 1.27")},
+		"quick/quick.go":     {Data: []byte("package quick")},
+		"slow/inner/slow.go": {Data: []byte("package inner")},
+	}))
+	var out strings.Builder
+
+	err := run(t.Context(), &out, []string{"...", "-slow/..."}, nil)
+
+	assert.NoError(t, err)
+	assert.Contains(t, out.String(), "root/quick")
+	assert.NotContains(t, out.String(), "root/slow")
 }

@@ -1,4 +1,4 @@
-//go:build linux && long
+//go:build long && linux
 
 package masters
 

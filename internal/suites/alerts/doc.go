@@ -1,3 +1,3 @@
 // Package alerts tests the Prometheus rules in docs/operate/observing.md. The tests need promtool,
-// and are behind the "outside" build tag. Run them with "make test-outside".
+// and have the build tag long.
 package alerts

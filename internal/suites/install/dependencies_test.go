@@ -1,4 +1,4 @@
-//go:build outside || install
+//go:build long
 
 package install
 
@@ -26,7 +26,7 @@ const checkout = "../../.."
 // every build tag.
 func TestImportersGetNeitherDockerNorRunc(t *testing.T) {
 	packages := listDependencies(t, ".",
-		"-test", "-tags", "full,checkmutex", "./redlock/...", "./quorum/...", "./clock/...")
+		"-test", "-tags", "long,full,checkmutex", "./redlock/...", "./quorum/...", "./clock/...")
 
 	require.Contains(t, packages, "/redlock.test\n", "the list must include the tests")
 	containerTools := regexp.MustCompile(`(?m)^github\.com/(docker|moby|opencontainers|containerd|ory)/.*`)

@@ -1,4 +1,4 @@
-//go:build unix && (outside || install)
+//go:build long && unix
 
 package install
 

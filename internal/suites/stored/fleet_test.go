@@ -1,4 +1,4 @@
-//go:build unix && outside
+//go:build long && unix
 
 package stored
 

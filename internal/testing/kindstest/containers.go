@@ -8,5 +8,5 @@ import (
 )
 
 // A container takes about a second to start, so the container variants of the tests run separately,
-// with make test-containers.
+// in .ci/run machines.
 func init() { kinds = []masters.Kind{docker.Kind} }

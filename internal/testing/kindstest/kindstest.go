@@ -4,8 +4,6 @@
 package kindstest
 
 import (
-	"runtime/debug"
-	"strings"
 	"testing"
 
 	"github.com/quorumlock/quorumlock/internal/servers/masters"
@@ -18,14 +16,7 @@ var kinds = []masters.Kind{masters.Process, embedded.Kind}
 // OnEachKind runs test as a subtest for each kind, passing the configuration for a single master.
 // The kinds are process and embedded, or docker with the containers build tag. Without
 // redis-server, the process kind is left out; see [masterstest.HasServer].
-//
-// Within this module, the top-level test's name must end in OnEachKind, because make test-containers
-// selects its tests by name.
 func OnEachKind(t *testing.T, test func(t *testing.T, c masters.Config)) {
-	name, _, _ := strings.Cut(t.Name(), "/")
-	if isOwnTest() && !strings.HasSuffix(name, "OnEachKind") {
-		t.Fatalf("rename %s to %[1]sOnEachKind, or make test-containers will not run it", name)
-	}
 	for _, kind := range kinds {
 		if kind == masters.Process && !masterstest.HasServer(t) {
 			continue
@@ -40,10 +31,4 @@ func OnEachKind(t *testing.T, test func(t *testing.T, c masters.Config)) {
 // OnEachMaster is like [OnEachKind] but passes a running master without persistence.
 func OnEachMaster(t *testing.T, test func(t *testing.T, m *masters.Master)) {
 	OnEachKind(t, func(t *testing.T, c masters.Config) { test(t, masterstest.Start(t, c)[0]) })
-}
-
-// isOwnTest reports whether the running test belongs to this module rather than to an importer.
-func isOwnTest() bool {
-	info, ok := debug.ReadBuildInfo()
-	return ok && info.Main.Path == "github.com/quorumlock/quorumlock"
 }

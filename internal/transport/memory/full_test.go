@@ -1,4 +1,4 @@
-//go:build full && unix && !race
+//go:build full && unix
 
 package memory_test
 

@@ -1,5 +1,5 @@
 // Package model verifies the lock's two guarantees in every reachable state of a set of small
-// models. It contains only tests, which make test-long runs.
+// models. It contains only tests, which make test-all runs.
 //
 // Most models have three masters, two or three clients, and a network that can delay, duplicate,
 // reorder or drop any request. Each test searches all states, breadth first, for a violation of its
@@ -49,7 +49,7 @@
 //	# Every kind of lock, from one master to five, to six, with one replaced, and back to one.
 //	go test -run UnderLoad ./internal/change
 //	# The same changes on real servers, following the instructions that doctor prints.
-//	go test -tags full -run RealServers ./internal/change
+//	go test -tags long,full -run RealServers ./internal/change
 //
 // To add a model, define its state as a pointer-free struct and its steps as functions that modify
 // that state. The search is implemented in search_test.go.

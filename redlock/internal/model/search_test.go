@@ -1,4 +1,4 @@
-//go:build (long || full) && !race
+//go:build long && !race
 
 package model
 

@@ -1,4 +1,3 @@
-// Package browser tests the HTML report and the playground in Chromium. Run it with
-// "make test-playground". It is a separate module so that users of the root module do not depend on
-// chromedp.
+// Package browser tests the HTML report and the playground in Chromium. It is a separate module so that
+// users of the root module do not depend on chromedp.
 package browser

@@ -1,5 +1,3 @@
-//go:build (playground || full) && !race
-
 package browser
 
 import (
