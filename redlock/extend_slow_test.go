@@ -19,6 +19,7 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/testing/goredis"
 	"github.com/quorumlock/quorumlock/internal/testing/simredis"
+	"github.com/quorumlock/quorumlock/internal/testing/tier"
 	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -34,7 +35,7 @@ func TestAutoExtendOutlastsAnOutageWithASmallPool(t *testing.T) {
 	defer dropPooledTimers()
 	for kind := range goredis.Kinds {
 		for _, poolSize := range poolSizes {
-			for _, timeout := range masterTimeouts {
+			for _, timeout := range tier.Sample(3, masterTimeouts) {
 				dropPooledTimers()
 				name := fmt.Sprintf("%s/pool of %d/timeout of %v", kind, poolSize, timeout)
 				t.Run(name, inBubble(func(t *testing.T) {

@@ -19,6 +19,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/fake"
 	"github.com/quorumlock/quorumlock/internal/inject"
 	"github.com/quorumlock/quorumlock/internal/keyspace"
+	"github.com/quorumlock/quorumlock/internal/testing/tier"
 	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -57,7 +58,7 @@ func TestEveryRepeatsNoPeriodUnderFaults(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			captureDefaultLog(t)
-			for seed := range uint64(4) {
+			for seed := range tier.Size[uint64](1, 4) {
 				got := runFleet(t, seed, 30, faults)
 
 				assert.Empty(t, got.repeated, "repeated periods, seed %d", seed)
@@ -100,7 +101,7 @@ func TestEveryFinishesOrReportsEachPeriodWithRetries(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			captureDefaultLog(t)
 			faults.retries = true
-			for seed := range uint64(4) {
+			for seed := range tier.Size[uint64](1, 4) {
 				got := runFleet(t, seed, 30, faults)
 
 				assert.Empty(t, got.early, "runs that began before their period, or outside the calendar, seed %d", seed)

@@ -16,6 +16,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/report"
 	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 	"github.com/quorumlock/quorumlock/internal/testing/testnet"
+	"github.com/quorumlock/quorumlock/internal/testing/tier"
 )
 
 func TestOutputOmitsThePasswordOfAMisplacedURL(t *testing.T) {
@@ -29,7 +30,7 @@ func TestOutputOmitsThePasswordOfAMisplacedURL(t *testing.T) {
 		"search --shard URL", "odds --lease URL", "odds --rate URL", "odds --preset URL",
 		"run --verbose=URL", "__complete run --jobs URL x",
 	}
-	for _, url := range testnet.URLsWithPassword(testnet.Serve(t, testnet.RepeatCommands), secret) {
+	for _, url := range tier.Sample(8, testnet.URLsWithPassword(testnet.Serve(t, testnet.RepeatCommands), secret)) {
 		for _, line := range lines {
 			cmd := exec.CommandContext(testenv.Bounded(t), program, strings.Fields(strings.ReplaceAll(line, "URL", url))...)
 			cmd.Dir, cmd.Env = t.TempDir(), append(os.Environ(), programVar+"=1")

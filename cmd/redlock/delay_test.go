@@ -21,6 +21,7 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/testing/masterstest"
 	"github.com/quorumlock/quorumlock/internal/testing/simredis"
+	"github.com/quorumlock/quorumlock/internal/testing/tier"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -190,7 +191,7 @@ func TestRunStartsAtOnceOnNewServersWithAnAppendOnlyFile(t *testing.T) {
 func TestCronLineRunsOnceInEachMinuteAfterARestart(t *testing.T) {
 	const s = time.Second
 	for _, offsets := range [][]time.Duration{{0, 0, 0}, {0, 2 * s, 10 * s}} {
-		for _, job := range []time.Duration{0, 5 * s, 10 * s} {
+		for _, job := range tier.Sample(3, []time.Duration{10 * s, 5 * s, 0}) {
 			for _, restart := range []time.Duration{-32 * s, -30 * s, -25 * s, -15 * s, -3 * s, -s, 0, 7 * s, 13 * s} {
 				t.Run(fmt.Sprintf("starts at %v, job of %v, restart at %v", offsets, job, restart), func(t *testing.T) {
 					synctest.Test(t, func(t *testing.T) {

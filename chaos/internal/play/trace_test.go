@@ -13,6 +13,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/scenarios"
 	"github.com/quorumlock/quorumlock/chaos/internal/schemes"
 	"github.com/quorumlock/quorumlock/chaos/internal/sim"
+	"github.com/quorumlock/quorumlock/internal/testing/tier"
 )
 
 // The reader can combine any scenario with any lock, even one that its script was not written for.
@@ -20,7 +21,7 @@ func TestOpenTracesEveryScenarioWithEveryLock(t *testing.T) {
 	twoMasters, err := schemes.ByName("redlock/2") // several masters, but no minority
 	require.NoError(t, err)
 
-	for _, scenario := range scenarios.WithRules() {
+	for _, scenario := range tier.Sample(5, scenarios.WithRules()) {
 		for _, scheme := range append(schemes.All(), twoMasters) {
 			// With this guard, Open rarely repeats a run to find a better one.
 			address := fmt.Sprintf("#play=%s,%s,cas", scenario.Name, scheme.Name)

@@ -42,7 +42,7 @@ func ParseFlags(defaultNodes string) Flags {
 func setRapidDefaults() {
 	err := errors.Join(
 		flag.Set("rapid.seed", "1"),
-		flag.Set("rapid.checks", "2000"),
+		flag.Set("rapid.checks", "200"),     // make properties asks for more
 		flag.Set("rapid.shrinktime", "10m"), // otherwise a busy machine leaves needless steps in a script
 		flag.Set("rapid.nofailfile", "true"),
 	)

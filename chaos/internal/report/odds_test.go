@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/internal/english"
 	"github.com/quorumlock/quorumlock/chaos/internal/odds"
+	"github.com/quorumlock/quorumlock/internal/testing/tier"
 )
 
 // The output asks a question by naming the variable that answers it. These settings answer DATA, but
@@ -70,7 +71,7 @@ func advisedSettingsText(advice []odds.Advice) (text string) {
 // The start of a long output scrolls away, so the last screen must also show the verdict, followed by
 // the settings to copy.
 func TestTerminalOddsBeginsWithTheVerdictAndEndsWithItsSettings(t *testing.T) {
-	for _, address := range allAnswers() {
+	for _, address := range tier.Sample(5, allAnswers()) {
 		t.Run(address, func(t *testing.T) {
 			n, err := odds.ParseAddress(address)
 			require.NoError(t, err)

@@ -12,10 +12,11 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/schemes"
 	"github.com/quorumlock/quorumlock/internal/testing/testenv"
+	"github.com/quorumlock/quorumlock/internal/testing/tier"
 )
 
 func TestSchedulesLeaveNoGoroutineAndNoMemory(t *testing.T) {
-	assertSchedulesLeakNothing(t, 4_000)
+	assertSchedulesLeakNothing(t, tier.Size(1_000, 4_000))
 }
 
 // assertSchedulesLeakNothing runs the given number of schedules, spread over every scheme and fault.

@@ -12,6 +12,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/schemes"
 	"github.com/quorumlock/quorumlock/internal/testing/testenv"
+	"github.com/quorumlock/quorumlock/internal/testing/tier"
 )
 
 // A cell combines a lock (its scheme), a fault and a guard. From a cell and a seed, Draw generates a
@@ -22,7 +23,7 @@ const randomWorkloads chaos.Workload = ""
 
 // A printed plan must replay exactly, however Go schedules the simulation's goroutines.
 func TestRunDependsOnlyOnItsPlan(t *testing.T) {
-	const seeds = 5
+	seeds := tier.Size[uint64](1, 5)
 	originalProcs := runtime.GOMAXPROCS(1)
 	defer runtime.GOMAXPROCS(originalProcs)
 	want := map[string]string{} // histories by plan
@@ -58,7 +59,7 @@ func TestRunnerGivesTheSameHistoryWhenReused(t *testing.T) {
 }
 
 func TestParsePlanRoundTripsGeneratedPlans(t *testing.T) {
-	const seeds = 50
+	seeds := tier.Size[uint64](10, 50)
 	forEachPlan(chaos.GuardReadsWrites, seeds, func(_ chaos.Scheme, plan Plan) {
 		text := plan.String()
 

@@ -18,6 +18,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/testing/tier"
 	"github.com/quorumlock/quorumlock/internal/transport"
 	"github.com/quorumlock/quorumlock/internal/transport/memory"
 )
@@ -41,7 +42,7 @@ func TestModelRepliesLikeTheScript(t *testing.T) {
 
 	// Machines without redis-server use miniredis. Its Lua is slow, so it gets fewer stories.
 	t.Run("miniredis", func(t *testing.T) {
-		const stories = 20
+		stories := tier.Size(4, 20)
 		newComparison(t, startMiniredis(t)).runRandom(t, commonInputs, stories)
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/quorumlock/quorumlock/internal/testing/simredis"
+	"github.com/quorumlock/quorumlock/internal/testing/tier"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/internal/simtest/internal/plan"
 	"github.com/quorumlock/quorumlock/redlock/internal/simtest/internal/verify"
@@ -255,7 +256,7 @@ func forEachWait(t *testing.T, f func(*situation, boundedWait)) {
 		{limit: 8 * usualTimeout, deadline: true},
 	}
 	for name, way := range waysToLock {
-		for _, w := range limits {
+		for _, w := range tier.Sample(2, limits) {
 			w.kind, w.all = way.kind, way.all
 			t.Run(fmt.Sprintf("%s, limit %v, deadline=%t", name, w.limit, w.deadline), func(t *testing.T) {
 				onFiveMasters(t, seeds(1), func(s *situation) { f(s, w) })

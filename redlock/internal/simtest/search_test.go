@@ -22,7 +22,7 @@ import (
 
 var (
 	from        = flag.Uint64("from", 0, "the first seed of the search")
-	seedCount   = flag.Uint64("seeds", coveringSeeds/slowdown, "how many seeds to run")
+	seedCount   = flag.Uint64("seeds", uint64(coveringSeeds/slowdown), "how many seeds to run")
 	planFile    = flag.String("plan", "", "run only the plan in this `file`")
 	wire        = flag.Bool("wire", false, "add each Redis command to the event log")
 	onlyChecker = flag.String("judge", "", "report only the checkers whose names match this `regexp`")

@@ -87,7 +87,7 @@ func onThreeToSixMasters(t *testing.T, n seeds, f func(*situation)) {
 // onMasters runs f in a new situation for each seed, until one fails. The seeds cycle through
 // sizes, the numbers of masters.
 func onMasters(t *testing.T, sizes []int, n seeds, f func(*situation)) {
-	runs := *times * max(int(n)/slowdown, 1) // fewer seeds under the race detector
+	runs := *times * max(int(n)/slowdown, 1)
 	for i := range uint64(runs) {
 		seed := *from + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -2,6 +2,8 @@
 
 package simtest
 
-// slowdown divides the numbers of seeds. Without the race detector, all seeds run; see
+import "github.com/quorumlock/quorumlock/internal/testing/tier"
+
+// slowdown divides the numbers of seeds. All of them run in make test-all, except with the race detector; see
 // size_race_test.go.
-const slowdown = 1
+var slowdown = tier.Size(5, 1)

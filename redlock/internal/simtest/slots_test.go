@@ -64,7 +64,7 @@ func TestWaitersKeepSlotsBusyOnABareQuorum(t *testing.T) {
 		completed++
 	})
 
-	// With -run or the race detector, there can be too few seeds to average out a delay.
+	// With -run, in make test or with the race detector, there can be too few seeds to average out a delay.
 	if completed >= runs {
 		assert.GreaterOrEqual(t, sum/completed, minBusySlots, "busy slots, as the mean of %v seeds", completed)
 	}
