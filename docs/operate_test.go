@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+
+	"github.com/quorumlock/quorumlock/internal/testing/masterstest"
 )
 
 // The redis.conf in masters.md sets a password, so a master refuses commands that come without it.
@@ -24,4 +26,10 @@ func TestCommandsForAMasterAskForItsPassword(t *testing.T) {
 	}
 
 	assert.Positive(t, checked, "commands for a master in these pages")
+}
+
+func TestPermissionsInTheManualAreThoseThatAreTested(t *testing.T) {
+	rules := readPage(t, "docs/operate/masters.md").Find(`    user locks (.*)`)
+
+	assert.Equal(t, masterstest.DocumentedACL, rules)
 }

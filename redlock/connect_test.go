@@ -180,15 +180,10 @@ func TestConnectFindsWhyAMasterCannotBeReached(t *testing.T) {
 	}
 }
 
-// documentedACL returns the ACL rules that docs/operate/masters.md recommends.
-func documentedACL(t *testing.T) string {
-	return testenv.ReadPage(t, "../docs/operate/masters.md").Find(`    user locks (.*)`)
-}
-
-// documentedCommands returns the command permissions among those rules, each preceded by a space.
+// documentedCommands returns the command permissions among the manual's ACL rules, each preceded by a space.
 func documentedCommands(t *testing.T) (rules string) {
 	t.Helper()
-	for word := range strings.FieldsSeq(documentedACL(t)) {
+	for word := range strings.FieldsSeq(masterstest.DocumentedACL) {
 		if strings.HasPrefix(word, "+") {
 			rules += " " + word
 		}

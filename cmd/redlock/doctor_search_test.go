@@ -112,7 +112,7 @@ func TestDoctorReportsASearchThatItCouldNotFinish(t *testing.T) {
 
 func TestDoctorReportsThatItsUserMayNotSearch(t *testing.T) {
 	c := startServers(t, 1)
-	c.do(unquote(documentedUser(t)))
+	c.do(unquote(documentedUser))
 	env := envWith(c.urlsAs("locks:PASSWORD")...)
 	awaitHealthy(t, env)
 

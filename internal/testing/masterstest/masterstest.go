@@ -140,6 +140,11 @@ func RestartInEmptyFolder(t testing.TB, m *masters.Master) {
 // Password is the password of the masters started by [StartExisting].
 const Password = "s3cret"
 
+// DocumentedACL is the ACL rules of the user "locks" in docs/operate/masters.md. A test of package docs keeps them
+// equal, so that a change of that page does not make go test repeat the lock's and the command's tests.
+const DocumentedACL = "resetchannels on >PASSWORD ~* &quorumlock:* " +
+	"+eval +evalsha +get +mget +set +del +pexpire +pttl +time +subscribe +publish +ping +info +config|get"
+
 // RequireLogin sets a password for user and grants it all permissions on each master.
 func RequireLogin(t testing.TB, all []*masters.Master, user, password string) {
 	t.Helper()
