@@ -31,13 +31,8 @@ import (
 // The flags -rapid.seed and -rapid.checks choose other stories, and more of them.
 func TestModelRepliesLikeTheScript(t *testing.T) {
 	t.Run("redis-server", func(t *testing.T) {
-		const stories = 400
-		c := newComparison(t, startRedisServer(t))
-
-		c.runRandom(t, redisInputs, stories)
-		c.runEveryState(t, redisInputs)
-
-		c.reached.assertAllReached(t)
+		const stories = 40
+		newComparison(t, startRedisServer(t)).runRandom(t, redisInputs, stories)
 	})
 
 	// Machines without redis-server use miniredis. Its Lua is slow, so it gets fewer stories.

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v4"
 
+	"github.com/quorumlock/quorumlock/internal/testing/tier"
 	"github.com/quorumlock/quorumlock/redlock/internal/simtest/internal/plan"
 	"github.com/quorumlock/quorumlock/redlock/internal/simtest/internal/verify"
 )
@@ -88,7 +89,7 @@ func TestRegressionPlansViolateNoGuarantee(t *testing.T) {
 	require.NoError(t, err)
 	require.NotEmpty(t, files, "plans in testdata")
 
-	for _, file := range files {
+	for _, file := range tier.Sample(4, files) {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".yaml"), func(t *testing.T) { replay(t, file) })
 	}
 }

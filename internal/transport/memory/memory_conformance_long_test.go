@@ -1,0 +1,15 @@
+//go:build long && unix && !race
+
+package memory_test
+
+import "testing"
+
+func TestModelRepliesLikeTheScriptInEveryState(t *testing.T) {
+	const stories = 400
+	c := newComparison(t, startRedisServer(t))
+
+	c.runRandom(t, redisInputs, stories)
+	c.runEveryState(t, redisInputs)
+
+	c.reached.assertAllReached(t)
+}
