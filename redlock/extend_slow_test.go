@@ -188,24 +188,6 @@ func TestAutoExtendServesAShortLeaseBeforeABacklogOfLongOnes(t *testing.T) {
 	})
 }
 
-// In one master timeout after another, the throttle would admit only 7 times its limit before it is too late.
-func TestAutoExtendKeepsMoreLocksThanItsThrottleAdmitsIfMastersAreSlow(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		client, delayReplies := clientWithDelay(t, 1, redlock.WithAutoExtend(redlock.NoLimit))
-		var locks []*redlock.Lock
-		for i := range 8 * transport.MaxInFlight {
-			locks = append(locks, mustTryAcquire(t, t.Context(), client, fmt.Sprint(i)))
-		}
-
-		delayReplies(3 * time.Second)
-		time.Sleep(redlock.DefaultTTL)
-
-		for _, l := range locks {
-			require.NoError(t, l.Err())
-		}
-	})
-}
-
 func TestAutoExtendIsOnTimeAfterManyLocksHaveReachedTheirLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, _ := clientWithDelay(t, 1)

@@ -263,3 +263,16 @@ func TestConcludeDeletesTheInterimPageOnlyAfterACompleteRun(t *testing.T) {
 		})
 	}
 }
+
+// onlyPrograms gives the test a machine without Docker, whose PATH has only these shell scripts.
+func onlyPrograms(t *testing.T, scripts map[string]string) {
+	t.Helper()
+	bin := t.TempDir()
+	for name, script := range scripts {
+		require.NoError(t, os.WriteFile(filepath.Join(bin, name), []byte("#!/bin/sh\n"+script+"\n"), 0o755))
+	}
+	t.Setenv("PATH", bin)
+	t.Setenv(testenv.ServerVar, "")
+	t.Setenv("REDLOCK_REDIS_IMAGE", "")
+	t.Setenv("DOCKER_HOST", "unix://"+filepath.Join(bin, "none"))
+}

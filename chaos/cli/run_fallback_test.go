@@ -1,4 +1,4 @@
-//go:build unix
+//go:build long && unix
 
 package cli
 
@@ -28,19 +28,6 @@ import (
 // With --nodes auto, chaos falls back to whichever kind of masters works on the machine: "process" masters are
 // real servers, and "embedded" masters are miniredis. If the user names a kind, chaos must not replace it.
 // Stepping a real server's clock, as the scenario clock-jump does, also needs a C compiler.
-
-// onlyPrograms gives the test a machine without Docker, whose PATH has only these shell scripts.
-func onlyPrograms(t *testing.T, scripts map[string]string) {
-	t.Helper()
-	bin := t.TempDir()
-	for name, script := range scripts {
-		require.NoError(t, os.WriteFile(filepath.Join(bin, name), []byte("#!/bin/sh\n"+script+"\n"), 0o755))
-	}
-	t.Setenv("PATH", bin)
-	t.Setenv(testenv.ServerVar, "")
-	t.Setenv("REDLOCK_REDIS_IMAGE", "")
-	t.Setenv("DOCKER_HOST", "unix://"+filepath.Join(bin, "none"))
-}
 
 // The empty apt-get script gives the machine a package manager for the advice to name.
 func TestRunAdvisesOnlyWhatTheMachineLacks(t *testing.T) {

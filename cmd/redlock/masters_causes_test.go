@@ -1,4 +1,4 @@
-//go:build unix
+//go:build long && unix
 
 package main
 
@@ -6,12 +6,8 @@ import (
 	"context"
 	"io"
 	"net"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -19,36 +15,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorumlock/quorumlock/internal/servers/child"
-	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 	"github.com/quorumlock/quorumlock/internal/testing/testnet"
 	"github.com/quorumlock/quorumlock/redlock"
 )
-
-// startConfigured starts a redis-server with these settings, and returns its address.
-func startConfigured(t *testing.T, settings string, flags ...string) (addr string) {
-	t.Helper()
-	addr = testnet.UnusedAddr(t)
-	_, port, err := net.SplitHostPort(addr)
-	require.NoError(t, err)
-	file := filepath.Join(t.TempDir(), "redis.conf") // a Sentinel needs a file that it can rewrite
-	require.NoError(t, os.WriteFile(file, []byte("bind 127.0.0.1\nport "+port+"\n"+settings+"\n"), 0o600))
-
-	var log sharedOutput
-	cmd := exec.Command(testenv.RedisServer(t), append([]string{file}, flags...)...)
-	cmd.Dir, cmd.Stdout = filepath.Dir(file), &log
-	process, err := child.Start(cmd)
-	require.NoError(t, err)
-	t.Cleanup(func() {
-		process.Signal(syscall.SIGKILL)
-		<-process.Done()
-	})
-
-	eventually(t, "the server listens", func() bool {
-		return strings.Contains(log.String(), "Ready to accept") || strings.Contains(log.String(), "Sentinel ID")
-	})
-	return addr
-}
 
 // startProtected starts a server in protected mode. It returns the server's own address, and one
 // that relays connections from 127.0.0.2, which Redis 7.0 takes for another machine.

@@ -41,7 +41,7 @@
 //	internal/random   seeded random numbers
 //
 // In this folder, search_test.go has the search, shrink_test.go shrinks a failing plan, and
-// coverage_test.go checks that the plans reach everything. sentences_test.go matches the checkers with
+// coverage_test.go checks that the plans reach everything. A test of package verify matches the checkers with
 // the documented guarantees. The other files are scenario tests, whose helpers are in
 // situation_test.go.
 package simtest

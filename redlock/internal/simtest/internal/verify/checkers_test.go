@@ -1,4 +1,4 @@
-package simtest
+package verify_test
 
 import (
 	"os"
@@ -17,8 +17,8 @@ import (
 // over. A guarantee therefore cannot be added or removed without its checker.
 func TestEachGuaranteeHasAChecker(t *testing.T) {
 	guarantees := slices.Concat(
-		listItems(t, "../../doc.go", "// # What is guaranteed\n", "// # What is not guaranteed\n"),
-		listItems(t, "../../../docs/design/guarantees.md", "## Progress\n", "## Proofs\n"),
+		listItems(t, "../../../../doc.go", "// # What is guaranteed\n", "// # What is not guaranteed\n"),
+		listItems(t, "../../../../../docs/design/guarantees.md", "## Progress\n", "## Proofs\n"),
 	)
 
 	unused := verify.Checkers()
