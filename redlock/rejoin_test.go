@@ -174,7 +174,7 @@ func TestFirstRequestOfAClientFindsAFullCache(t *testing.T) {
 		c.run("CONFIG SET maxmemory-policy allkeys-lru")
 		c.run("CONFIG SET maxmemory 16mb")
 		for i := range 200 {
-			c.set(fmt.Sprint("page:", i), strings.Repeat("x", 100_000))
+			masterstest.Do(t, c.masters[0].Client(), "SET", fmt.Sprint("page:", i), strings.Repeat("x", 100_000))
 		}
 		c.run("CONFIG SET maxmemory 17mb") // nearly full, but the client causes no eviction
 

@@ -49,8 +49,7 @@ func (c *cache) evict() {
 		return n
 	}
 	for before := count(); count() == before; c.pages++ {
-		err := client.Set(bounded(c.t), fmt.Sprint("page:", c.pages), strings.Repeat("x", 100_000), time.Hour).Err()
-		require.NoError(c.t, err)
+		masterstest.Do(c.t, client, "SET", fmt.Sprint("page:", c.pages), strings.Repeat("x", 100_000), "EX", 3600)
 	}
 }
 

@@ -32,7 +32,9 @@ func BenchmarkScan(b *testing.B) {
 		for _, shape := range shapes {
 			b.Run(fmt.Sprintf("keys=%d/%s", keys, shape.name), func(b *testing.B) {
 				all := masterstest.Take(b, masters.Process, 5, masters.NoPersistence)
-				onEach(all, func(m *masters.Master) { fill(b, m, keys, shape.create) })
+				for _, m := range all {
+					fill(b, m, keys, shape.create)
+				}
 				for _, command := range []string{
 					"list", "list order:12", "list --limit=100000", "doctor", "doctor --to-quorum=4",
 				} {
@@ -90,7 +92,7 @@ func fill(b *testing.B, m *masters.Master, n int, create string) {
 		end
 		for i = tonumber(ARGV[1]), tonumber(ARGV[2]) do ` + create + ` end return 1`
 	for from := 0; from < n; from += step {
-		assert.NoError(b, m.Client().Eval(b.Context(), script, nil, from, from+step-1, n, lockValue+" web:1").Err())
+		masterstest.Do(b, m.Client(), "EVAL", script, 0, from, from+step-1, n, lockValue+" web:1")
 	}
 }
 
