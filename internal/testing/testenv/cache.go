@@ -29,6 +29,7 @@ func DependsOnFiles(t testing.TB, paths ...string) {
 // library. The folder comes first, because its modification time reveals a new file.
 const sourcesFormat = `{{if and (not .Standard) (or (not .Module) .Module.Main .Module.Replace)}}{{.Dir}}
 {{range .GoFiles}}{{$.Dir}}/{{.}}
+{{end}}{{range .IgnoredGoFiles}}{{$.Dir}}/{{.}}
 {{end}}{{range .EmbedFiles}}{{$.Dir}}/{{.}}
 {{end}}{{with .Module}}{{.GoMod}}
 {{end}}{{end}}`

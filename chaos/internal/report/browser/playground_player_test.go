@@ -28,7 +28,8 @@ var testEngine = sync.OnceValues(func() (*play.Engine, error) {
 
 func buildEngine(t *testing.T) *play.Engine {
 	t.Helper()
-	testenv.DependsOnFiles(t, "../../play/wasm") // the test links the rest of the engine
+	testenv.DependsOnFiles(t, "../../play/wasm") // go list omits it for this system
+	testenv.DependsOnPackages(t, "../../play", ".")
 	engine, err := testEngine()
 	require.NoError(t, err)
 	return engine
