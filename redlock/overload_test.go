@@ -386,7 +386,7 @@ func TestMaxWaitCoversBothTheGateAndTheQueue(t *testing.T) {
 	})
 }
 
-// A queue and the stack that leads to it would take over a third of such a caller's memory.
+// A queue and the stack that leads to it would take over a third of the memory of each waiting caller.
 func TestCallerAtACrowdedGateHasNoQueueYet(t *testing.T) {
 	withBusyClient(t, 1, func(t *testing.T, c *busyClient) {
 		c.keepBusyFor(t, time.Second)

@@ -4,6 +4,7 @@ package memory_test
 
 import "testing"
 
+// This test repeats TestModelRepliesLikeTheScript with enough stories to reach every notable state.
 func TestModelRepliesLikeTheScriptInEveryState(t *testing.T) {
 	const stories = 400
 	c := newComparison(t, startRedisServer(t))

@@ -13,8 +13,8 @@ import (
 	"github.com/quorumlock/quorumlock/internal/transport"
 )
 
-// states measures the coverage of TestModelRepliesLikeTheScript. It counts how often the generated
-// steps have reached each notable state, because agreement between the model and the script proves
+// states measures the coverage of TestModelRepliesLikeTheScriptInEveryState. It counts how often the
+// generated steps have reached each notable state, because agreement between the model and the script proves
 // nothing about a state that never occurs.
 type states map[string]int
 

@@ -47,7 +47,7 @@
 //	# Every quorum at every step of a change, for each pair of lists of 1 to 7 masters.
 //	go test -run EachPair ./internal/change
 //	# Every kind of lock, from one master to five, to six, with one replaced, and back to one.
-//	go test -run UnderLoad ./internal/change
+//	go test -tags long -run UnderLoad ./internal/change
 //	# The same changes on real servers, following the instructions that doctor prints.
 //	go test -tags long,full -run RealServers ./internal/change
 //

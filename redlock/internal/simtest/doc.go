@@ -15,7 +15,7 @@
 //	# Run a single plan; -wire adds the Redis commands to its trace.
 //	go test ./redlock/internal/simtest -run TestSearch -plan FILE
 //	# Run scenarios with more seeds; -from and -wire work here too.
-//	go test ./redlock/internal/simtest -run TestRace -times 100
+//	go test -tags long ./redlock/internal/simtest -run TestRace -times 100
 //
 // A fault either starts at a fixed time or is triggered by a particular step of a call, such as the
 // extension that sets a minimum hold. Some plans repeat the same outage three times, because a
@@ -29,7 +29,7 @@
 //
 // To see which client code the search does not reach, run:
 //
-//	go test ./redlock/internal/simtest -run TestSearch -coverprofile /tmp/search.cover \
+//	go test ./redlock/internal/simtest -run TestSearch -seeds 250 -coverprofile /tmp/search.cover \
 //		-coverpkg ./redlock,./internal/transport,./redlock/internal/...
 //	go tool cover -html /tmp/search.cover
 //

@@ -4,6 +4,5 @@ package simtest
 
 import "github.com/quorumlock/quorumlock/internal/testing/tier"
 
-// slowdown divides the numbers of seeds. All of them run in make test-all, except with the race detector; see
-// size_race_test.go.
+// slowdown divides the numbers of seeds, so that make test runs a fifth of them. See also size_race_test.go.
 var slowdown = tier.Size(5, 1)
