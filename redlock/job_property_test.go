@@ -58,7 +58,11 @@ func TestEveryRepeatsNoPeriodUnderFaults(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			captureDefaultLog(t)
-			for seed := range tier.Size[uint64](1, 4) {
+			seeds := tier.Size[uint64](1, 4)
+			if name == "restarts" || name == "deploys" { // two mutants survive the first seed
+				seeds = 4
+			}
+			for seed := range seeds {
 				got := runFleet(t, seed, 30, faults)
 
 				assert.Empty(t, got.repeated, "repeated periods, seed %d", seed)

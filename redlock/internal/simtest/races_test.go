@@ -136,7 +136,7 @@ func TestRaceHasOneWinnerAfterAnEvenSplit(t *testing.T) {
 }
 
 func TestRaceHasOneWinnerForEachSlot(t *testing.T) {
-	onFourToSixMasters(t, seeds(4), func(s *situation) {
+	onFourToSixMasters(t, always(4), func(s *situation) {
 		slots, trip := random.OneOf(s, 2, 3, 10), random.OneOf(s, ms/5, 20*ms)
 		clientCount := random.OneOf(s, 2, 3, 5, 10, 20)
 		clients := s.clientsOfAQuorum(clientCount, trip)

@@ -72,7 +72,7 @@ func (s *situation) requireDelay(err error, cause rejoin.Cause) time.Duration {
 func forEachLoss(t *testing.T, f func(s *situation, lose func(masters ...int), cause rejoin.Cause)) {
 	for name, cause := range map[string]rejoin.Cause{"restart": rejoin.Restarted, "eviction": rejoin.Evicted} {
 		t.Run(name, func(t *testing.T) {
-			onMasters(t, []int{1, 3, 5}, seeds(3), func(s *situation) {
+			onMasters(t, []int{1, 3, 5}, always(3), func(s *situation) {
 				if cause == rejoin.Restarted {
 					f(s, s.restartVolatile, cause)
 					return

@@ -64,6 +64,9 @@ type holder struct {
 // seeds is the number of random seeds with which a test runs its situation.
 type seeds int
 
+// always returns n seeds that also run in make test, for a test that needs them all to catch a mutant.
+func always(n int) seeds { return seeds(n * slowdown) }
+
 // onOneMaster runs f on a single master, once for each seed.
 func onOneMaster(t *testing.T, n seeds, f func(*situation)) { onMasters(t, []int{1}, n, f) }
 

@@ -31,7 +31,7 @@ import (
 func TestWaitersTakeTurns(t *testing.T) {
 	const trip = ms
 	const turn = 25 * ms // maxTenure in package queue
-	onThreeToSixMasters(t, seeds(2), func(s *situation) {
+	onThreeToSixMasters(t, always(2), func(s *situation) {
 		var attempts, grants atomic.Int64
 		// Attempts count only after the first grant, because all clients race for that one.
 		countAttempts := onRound(func(op redlock.Op) {
@@ -131,7 +131,7 @@ func TestWaiterLeavesTheLineAfterAMinimumHold(t *testing.T) {
 // backoff, which would take an hour.
 func TestWaiterGetsTheLockSoonAfterItIsFree(t *testing.T) {
 	const ttl, releaseAt = 3 * second, second
-	onFourToSixMasters(t, seeds(8), func(s *situation) {
+	onFourToSixMasters(t, always(8), func(s *situation) {
 		clients := s.clientsOfAQuorum(3, nearTrip, redlock.WithRetry(time.Hour, time.Hour), redlock.WithTTL(ttl))
 		holder, firstWaiter, secondWaiter := clients[0], clients[1], clients[2]
 		minHold := random.OneOf(s, 0, 2*second)
