@@ -1,5 +1,6 @@
 // Package tier sizes a test for the command that runs it. A test that would be too slow for make test runs a
-// part of its cases there, and all of them with the build tag long.
+// part of its cases there, and all of them with the build tag long. The race detector makes each case about ten
+// times as slow, so it gets the sizes of make test.
 package tier
 
 // Size returns quick in make test, and otherwise all.
