@@ -29,14 +29,17 @@ var unusableInPlans = map[string]string{
 	"WithJobRetries": "only Every and Cron use it",
 }
 
-// checkCoverage asserts that the plans of a search have exercised every checker, hit every step
-// with a fault, used every exported call and option, formed relays, and combined several locks in a
-// script call.
-func checkCoverage(t *testing.T, covered verify.Coverage) {
+// checkCheckers asserts that the plans of a search have exercised every checker.
+func checkCheckers(t *testing.T, covered verify.Coverage) {
 	for _, c := range verify.Checkers() {
 		t.Logf("%8d cases: %s", covered.Checks[c], c.Name)
 		assert.NotZero(t, covered.Checks[c], "no plan has exercised the checker %s", c.Name)
 	}
+}
+
+// checkCoverage asserts that the plans have hit every step with a fault, used every exported call and
+// option, formed relays, and combined several locks in a script call.
+func checkCoverage(t *testing.T, covered verify.Coverage) {
 	for _, s := range plan.Steps() {
 		t.Logf("%8d faults at the step %s", covered.Steps[s], s)
 		assert.NotZero(t, covered.Steps[s], "no fault has hit the step %s", s)

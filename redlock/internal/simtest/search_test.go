@@ -23,15 +23,15 @@ import (
 
 var (
 	from        = flag.Uint64("from", 0, "the first seed of the search")
-	seedCount   = flag.Uint64("seeds", uint64(coveringSeeds/slowdown), "how many seeds to run")
+	seedCount   = flag.Uint64("seeds", defaultSeeds, "how many seeds to run")
 	planFile    = flag.String("plan", "", "run only the plan in this `file`")
 	wire        = flag.Bool("wire", false, "add each Redis command to the event log")
 	onlyChecker = flag.String("judge", "", "report only the checkers whose names match this `regexp`")
 	survey      = flag.Bool("survey", false, "continue after a failure, and print only its last line")
 )
 
-// coveringSeeds is a number of plans that reach every checker, step and call.
-const coveringSeeds = 250
+// The plans of this many seeds exercise every checker, and reach every step and call.
+const seedsForCheckers, seedsForAll = 100, 250
 
 // The search generates a random plan of clients, calls and faults from each seed, and runs it under
 // the checkers of all documented guarantees.
@@ -54,7 +54,10 @@ func search(t *testing.T, count uint64) {
 		covered.Add(coverage)
 	}
 
-	if count >= coveringSeeds && !t.Failed() {
+	if count >= seedsForCheckers && !t.Failed() {
+		checkCheckers(t, covered)
+	}
+	if count >= seedsForAll && !t.Failed() {
 		checkCoverage(t, covered)
 	}
 }
