@@ -29,6 +29,7 @@ func assertMakePasses(t *testing.T, args ...string) {
 	t.Helper()
 	testenv.RedisServer(t)
 	testenv.DependsOnFiles(t, checkout+"/Makefile", checkout+"/internal/scripts")
+	t.Setenv("REDLOCK_REDIS_IMAGE", "") // the tests' image would make the harness prefer containers
 	cmd := exec.CommandContext(t.Context(), testenv.Program(t, "make"), append(args, "OUT="+t.TempDir())...)
 	cmd.Dir = checkout
 
