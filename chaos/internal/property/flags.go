@@ -22,6 +22,9 @@ type Flags struct {
 	Seed   uint64 // rapid's seed
 }
 
+// DefaultChecks is how many cases a search has in make test. make properties asks for more.
+const DefaultChecks = 200
+
 // ParseFlags defines the properties' flags and parses the command line. Call it only once.
 func ParseFlags(defaultNodes string) Flags {
 	var f Flags
@@ -42,7 +45,7 @@ func ParseFlags(defaultNodes string) Flags {
 func setRapidDefaults() {
 	err := errors.Join(
 		flag.Set("rapid.seed", "1"),
-		flag.Set("rapid.checks", "200"),     // make properties asks for more
+		flag.Set("rapid.checks", fmt.Sprint(DefaultChecks)),
 		flag.Set("rapid.shrinktime", "10m"), // otherwise a busy machine leaves needless steps in a script
 		flag.Set("rapid.nofailfile", "true"),
 	)
