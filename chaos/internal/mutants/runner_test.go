@@ -1,4 +1,4 @@
-//go:build long && !race
+//go:build long && !full && !race
 
 package mutants_test
 
@@ -12,9 +12,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"github.com/quorumlock/quorumlock/chaos/internal/mutants"
-	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 )
 
 // crash matches the output of a test that has panicked or timed out, or whose script has raised an
@@ -59,18 +56,6 @@ func (r *mutantRunner) assertCatches(t *testing.T, binary testBinary, test, abou
 
 	assert.Contains(t, out, "--- FAIL: "+test+" ", "the mutant was not caught: %s", about)
 	assert.Empty(t, crash.FindString(out), "the test must fail by an assertion")
-}
-
-// buildTests compiles the tests of the package in dir with an overlay, and returns the binary's path in outDir.
-func buildTests(t *testing.T, overlay mutants.Overlay, dir, outDir string) (path string) {
-	t.Helper()
-	testenv.DependsOnPackages(t, dir, "-test", ".")
-	testdata, _ := filepath.Glob(filepath.Join(dir, "testdata")) // not every package has that folder
-	testenv.DependsOnFiles(t, testdata...)
-
-	path, err := overlay.BuildTest(t.Context(), dir, outDir)
-	require.NoError(t, err)
-	return path
 }
 
 // A testBinary is the compiled tests of the package in dir.
