@@ -31,8 +31,9 @@
 // between each client and each master.
 //
 // The simulation injects the same faults in its event loop. Each fault must prove that it took
-// effect, for example by comparing the master's TIME before and after a clock jump. Otherwise the
-// run is [Inconclusive].
+// effect, for example by comparing the master's TIME before and after a clock jump, and
+// [Client.RequireLease] checks that it came in time. Otherwise the run is repeated, and in the end
+// [Inconclusive].
 //
 // # How a run is checked
 //

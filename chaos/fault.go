@@ -51,6 +51,13 @@ func (s *Script) watchingKey(name string, e *Event, what string, act func(Backen
 	})
 }
 
+// losingKey is like watchingKey, but fails unless the fault removes the lock's key. A lock program's
+// counter can pass for that key, so there it is enough that no lease remains.
+func (s *Script) losingKey(name string, e *Event, what string, act func(BackendMaster) (proof string, err error)) {
+	s.watchingKey(name, e, what, act)
+	s.Require(e.KeyLost || s.program && !s.mayStoreLease(name), "master "+name+" did not lose the lock's key")
+}
+
 // fault injects or clears a client fault.
 func (c *Client) fault(e *Event, what string, act func(BackendClient) (proof string, err error)) {
 	e.Actor = c.name

@@ -38,10 +38,10 @@ func (s *Script) Restart(master string) {
 	s.Start(master)
 }
 
-// Failover kills a master and promotes its replica.
+// Failover kills a master and promotes its replica. The step fails if the replica has the lock's key.
 func (s *Script) Failover(master string) {
 	const what = "is killed, and its replica is promoted"
-	s.watchingKey(master, began(FaultKill, "forget"), what, BackendMaster.Failover)
+	s.losingKey(master, began(FaultKill, "forget"), what, BackendMaster.Failover)
 	s.down[master] = false
 }
 

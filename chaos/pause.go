@@ -74,6 +74,7 @@ func (c *Client) StopInAcquire(at Point) {
 // StopInLeave leaves the critical section and pauses the client's process at the given point in the
 // release.
 func (c *Client) StopInLeave(at Point) {
+	c.RequireLease()
 	c.script.do(func() error {
 		c.inside = false
 		c.record(Event{Kind: Left})

@@ -4,14 +4,13 @@ package chaos
 
 // Flush runs FLUSHALL on a master. The step fails unless that removes the lock's key.
 func (s *Script) Flush(master string) {
-	e := began(FaultDataLoss, "flush")
-	s.watchingKey(master, e, "runs FLUSHALL", BackendMaster.Flush)
-	s.Require(e.KeyLost, "master "+master+" did not have the lock's key")
+	s.losingKey(master, began(FaultDataLoss, "flush"), "runs FLUSHALL", BackendMaster.Flush)
 }
 
-// PowerLoss restarts a master, discarding any data not yet on disk.
+// PowerLoss restarts a master, discarding any data not yet on disk. The step fails unless that
+// removes the lock's key.
 func (s *Script) PowerLoss(master string) {
-	s.watchingKey(master, began(FaultDataLoss, "power-loss"), "loses power and restarts", BackendMaster.PowerLoss)
+	s.losingKey(master, began(FaultDataLoss, "power-loss"), "loses power and restarts", BackendMaster.PowerLoss)
 }
 
 // RestoreOldBackup is like [Script.Restart], but the master loses its data even if it has an

@@ -100,7 +100,7 @@ var clientClockJump = chaos.Scenario{
 		one.Acquire()
 		one.Read()
 		one.StepClock(-10 * s.TTL)
-		s.Require(one.InLease(), "client 1's lease expired too early")
+		one.RequireLease()
 		one.WaitForLeaseEnd()
 		one.LeaveWhenLost(2 * s.TTL)
 		two.Acquire()
@@ -130,7 +130,7 @@ var clockBack = chaos.Scenario{
 		for _, master := range s.Majority() {
 			s.StepClock(master, -5*s.TTL)
 		}
-		s.Require(one.InLease(), "client 1's lease expired too early")
+		one.RequireLease()
 		one.Die()
 		one.WaitForLeaseEnd()
 		s.Wait(s.TTL / 4) // longer than a drift allowance

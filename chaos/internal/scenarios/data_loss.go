@@ -334,6 +334,7 @@ var delayedRestart = chaos.Scenario{
 		one.Acquire()
 		one.Read()
 		s.Kill(shared)
+		one.RequireLease()
 		one.WaitForLeaseEnd()
 		one.LeaveWhenLost(5 * s.TTL)
 		s.Wait(s.TTL)
@@ -381,7 +382,7 @@ var failover = chaos.Scenario{
 	Play: func(s *chaos.Script) {
 		one, two := s.Client(1), s.Client(2)
 		s.PauseReplication("A")
-		one.Acquire()
+		acquireEverywhere(s, one)
 		one.Read()
 		s.Failover("A")
 		two.TryAcquire()

@@ -27,6 +27,7 @@ func pauseBeforeWrite(s *chaos.Script) (one, two *chaos.Client) {
 	one.Acquire()
 	one.Read()
 	one.Stop()
+	one.RequireLease()
 	one.WaitForLeaseEnd()
 	two.Acquire()
 	two.Read()

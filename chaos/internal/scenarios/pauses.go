@@ -34,6 +34,7 @@ var checkBeforeWrite = chaos.Scenario{
 		one.Read()
 		one.Check()
 		one.Stop()
+		one.RequireLease()
 		one.WaitForLeaseEnd()
 		work(two)
 		one.Continue()
@@ -84,6 +85,7 @@ var suspend = chaos.Scenario{
 		one, two := s.Client(1), s.Client(2)
 		one.Acquire()
 		one.Read()
+		one.RequireLease()
 		one.Suspend(2 * s.TTL)
 		one.LeaveWhenLost(s.TTL / 4) // a lock that ignored the suspend has most of its lease left
 		work(two)
@@ -128,6 +130,7 @@ var mailTwice = chaos.Scenario{
 		one.Read()
 		one.Check()
 		one.Stop()
+		one.RequireLease()
 		two.Acquire()
 		two.Read()
 		two.SendMail()

@@ -78,6 +78,7 @@ var commitAfterRelease = chaos.Scenario{
 		one.Read()
 		one.SendWrite()
 		one.ReleaseEarly()
+		one.RequireLease()
 		two.Acquire()
 		two.Read()
 		one.DeliverWrite()

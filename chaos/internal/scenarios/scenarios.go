@@ -30,8 +30,9 @@
 //
 // Keep these points in mind:
 //
-//   - Play should verify each state that the scenario depends on, so that a run cannot pass without
-//     reaching it. A failed step makes the run inconclusive.
+//   - A run counts only if its story happened. Each fault proves its own effect. Follow a fault that
+//     must hit a valid lease with RequireLease, and state any other need with Require. If a step
+//     fails, the run is repeated with twice the lease, and is inconclusive after five attempts.
 //   - An attempt may end in an error only if the script's faults explain it, for example by leaving
 //     the client without a quorum. Otherwise the step fails.
 //   - A client that has lost its lock skips its reads and writes, so one script works for all
@@ -178,12 +179,14 @@ func onlyOneMasterBreaks() map[string]chaos.Expectation {
 }
 
 // acquireEverywhere has a client acquire the lock and waits for the masters beyond the quorum to
-// grant it too. It waits only with the "redlock" scheme, because another lock may stop once it has
-// a quorum.
+// grant it too. Another lock than "redlock" may stop once it has a quorum, so it needs only master A,
+// which the fault will hit.
 func acquireEverywhere(s *chaos.Script, c *chaos.Client) {
 	c.Acquire()
 	if s.Scheme == "redlock" {
 		s.AwaitKey(s.Masters()...)
+	} else {
+		s.AwaitKey("A")
 	}
 }
 

@@ -382,6 +382,24 @@ func TestFailedStepMakesARunInconclusive(t *testing.T) {
 		{name: "evicting a missing key", steps: func(s *chaos.Script) { s.Evict("A") }},
 		{name: "a power loss without data", steps: func(s *chaos.Script) { s.PowerLoss("A") }},
 		{
+			name: "a pause after the lease",
+			steps: func(s *chaos.Script) {
+				s.Client(1).Acquire()
+				s.Wait(2 * s.TTL)
+				s.Client(1).Stop()
+				s.Client(1).RequireLease()
+			},
+		},
+		{
+			name: "a power loss that finds only the counter",
+			steps: func(s *chaos.Script) {
+				s.Client(1).Acquire()
+				s.Client(1).Leave()
+				s.Wait(s.TTL / 2)
+				s.PowerLoss("A")
+			},
+		},
+		{
 			name: "a failover that loses nothing",
 			steps: func(s *chaos.Script) {
 				s.Client(1).Acquire()

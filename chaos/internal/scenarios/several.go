@@ -60,6 +60,7 @@ var lateWriter = chaos.Scenario{
 		writer.Acquire()
 		writer.Read()
 		writer.Stop()
+		writer.RequireLease()
 		writer.WaitForLeaseEnd()
 		for _, r := range readers {
 			r.Acquire()

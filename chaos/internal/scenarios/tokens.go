@@ -33,6 +33,7 @@ func earlyCheck(s *chaos.Script, one, two *chaos.Client) {
 	one.Read()
 	one.Check()
 	one.Stop()
+	one.RequireLease()
 	one.WaitForLeaseEnd()
 	two.Acquire()
 	two.Read()
@@ -51,6 +52,7 @@ func earlyCheck(s *chaos.Script, one, two *chaos.Client) {
 // resource then refuses client 2.
 func lateMark(s *chaos.Script, one, two *chaos.Client) {
 	one.Stop()
+	one.RequireLease()
 	one.WaitForLeaseEnd()
 	two.Acquire()
 	two.Read()
@@ -111,7 +113,7 @@ var sameLockTwoGrants = chaos.Scenario{
 		one.Continue()
 		// Client 1 cannot see client 2's quorum, so it retries for a while. If client 2's lease
 		// expires in the meantime, client 1 legitimately gets the lock and the run is inconclusive.
-		s.Require(two.InLease(), "client 2's lease expired too early")
+		two.RequireLease()
 		one.Read()
 		two.Write()
 		one.Write()

@@ -29,6 +29,22 @@ func forEachExpectedRun(t *testing.T, test func(*testing.T, *Runner, chaos.Scena
 	}
 }
 
+// The long tests repeat this with every lock and guard, and with other slowdowns.
+func TestPlayCountsNoRunWhoseFaultMissedItsLeaseOrKey(t *testing.T) {
+	var r Runner
+	defer r.Close()
+	lock := schemeNamed(t, "redlock")
+
+	for _, scenario := range scenarios.All() {
+		hasFewCalls := scenario.Items == 0
+		if hasFewCalls && len(scenario.Expect[lock.Name]) > 0 {
+			t.Run(scenario.Name, func(t *testing.T) {
+				assertNoSlowCallMisleads(t, &r, scenario, lock, chaos.NoGuard, slowdown{delay: scenario.TTL * 3 / 2})
+			})
+		}
+	}
+}
+
 // A lock program may discard its expired grants and retry within the same call. If that outlasts
 // client 2's lease, client 1 is right to take the lock.
 func TestPlayDoesNotBlameARetryThatOutlastsTheNextHoldersLease(t *testing.T) {
@@ -73,11 +89,12 @@ type slowdown struct {
 }
 
 // assertNoSlowCallMisleads runs a scenario once for each call of its clients, with the slowdown at
-// that call. Each run must have the expected outcome or be inconclusive.
+// that call. Each run must be inconclusive, or have the story and the outcome of a run without it.
 func assertNoSlowCallMisleads(
 	t *testing.T, r *Runner, scenario chaos.Scenario, lock chaos.Scheme, guard chaos.Guard, slow slowdown,
 ) {
 	want := scenario.Expect[lock.Name][guard]
+	usual, _, _ := r.play(scenario, lock, guard, nil)
 	for call := 1; ; call++ {
 		b := &slowClientBackend{backend: r.newBackend(scenario, lock, guard), t: t, slow: slow, slowCall: call}
 
@@ -88,9 +105,36 @@ func assertNoSlowCallMisleads(
 			require.Equal(t, want, verdict.Outcome, "without a slowdown: %v\n%v", err, history)
 			return
 		}
-		assert.Contains(t, []chaos.Outcome{want, chaos.Inconclusive}, verdict.Outcome,
-			"call %d, delay %v, round trip %v for %v:\n%v", call, slow.delay, slow.roundTrip, slow.lasts, history)
+		if verdict.Outcome != chaos.Inconclusive {
+			const about = "call %d, %+v:\n%v"
+			assert.Equal(t, want, verdict.Outcome, about, call, slow, history)
+			assert.Subset(t, effectsOfFaults(history), effectsOfFaults(usual), about, call, slow, history)
+		}
 	}
+}
+
+// effectsOfFaults lists the valid leases that each fault hit, and the keys that it removed.
+func effectsOfFaults(h chaos.History) (effects []string) {
+	leases := map[string]time.Duration{} // their ends, by holder
+	for _, e := range h {
+		switch {
+		case e.Kind == chaos.Began:
+			fault := e.FaultName + " of " + e.Actor
+			for holder, until := range leases {
+				if e.At < until {
+					effects = append(effects, fault+" hits the lease of "+holder)
+				}
+			}
+			if e.KeyLost {
+				effects = append(effects, fault+" removes the key")
+			}
+		case e.Kind == chaos.Left:
+			delete(leases, e.Actor)
+		case e.Until > 0:
+			leases[e.Actor] = e.Until
+		}
+	}
+	return effects
 }
 
 // slowClientBackend is a backend that slows down one client at one of its calls.
