@@ -163,6 +163,12 @@ func exitWith(w io.Writer, results report.Results) error {
 		fmt.Fprintf(w, "UNEXPECTED: %s, %s, %s: %s; expected: %s. To reproduce: %s\n",
 			c.Fault, c.Scheme, c.Guard.Label(), c.Symptom(), c.Expected, c.Replay)
 	}
+	for _, c := range results.Cells {
+		if c.Missed() {
+			fmt.Fprintf(w, "INCONCLUSIVE: %s, %s, %s: %s. To repeat it: %s\n",
+				c.Fault, c.Scheme, c.Guard.Label(), c.Symptom(), c.Replay)
+		}
+	}
 	if code := results.Exit(); code != asExpected {
 		return status(code)
 	}

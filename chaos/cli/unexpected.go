@@ -23,7 +23,7 @@ const unexpectedFolder = "unexpected"
 // keepUnexpected writes a log for each cell that fails the run and prints the logs' location.
 func keepUnexpected(w io.Writer, out string, record suite.Record) error {
 	cells := slices.DeleteFunc(slices.Clone(record.Cells), func(c report.Cell) bool {
-		return c.AsExpected() && !c.Busy
+		return c.AsExpected() && !c.Missed()
 	})
 	if len(cells) == 0 {
 		return nil

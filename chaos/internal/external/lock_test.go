@@ -64,16 +64,14 @@ func TestLockCallsTreatAnEmptyErrorAsAFailure(t *testing.T) {
 	assert.ErrorContains(t, held.Release(t.Context()), `empty "error" field`)
 }
 
-// A program whose reply is stuck in its output buffer looks like one that hangs.
-func TestDoSuggestsFlushingIfThereIsNoReply(t *testing.T) {
+func TestDoFailsIfThereIsNoReply(t *testing.T) {
 	p, err := start(`sh -c 'while read request; do :; done'`, time.Millisecond)
 	require.NoError(t, err)
 	defer p.stdin.Close()
 
 	_, err = p.do(request{Do: "open"})
 
-	require.ErrorIs(t, err, chaos.ErrNoReply)
-	assert.ErrorContains(t, err, "flushes its standard output")
+	assert.ErrorIs(t, err, chaos.ErrNoReply)
 }
 
 func TestDoNamesAFieldOfTheWrongType(t *testing.T) {

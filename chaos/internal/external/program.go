@@ -128,8 +128,7 @@ func (p *program) do(r request) (got reply, err error) {
 		}
 		return got, nil
 	case <-time.After(p.timeout):
-		return got, p.failed(r, "%w within %v; check that the program flushes its standard output after each reply",
-			chaos.ErrNoReply, p.timeout)
+		return got, p.failed(r, "%w within %v", chaos.ErrNoReply, p.timeout)
 	}
 }
 

@@ -84,7 +84,12 @@ func (b *backend) Now() time.Duration { return b.stopwatch.Elapsed() }
 func (b *backend) Wait(d time.Duration) error { return await.Sleep(b.ctx, d) }
 
 func (b *backend) Client(number int) (chaos.BackendClient, error) {
-	return b.startClient(number, agent.Config{})
+	c, err := b.startClient(number, agent.Config{})
+	if errors.Is(err, chaos.ErrNoReply) {
+		// The program started in time for its probe, so it has not failed, and a retry waits longer.
+		return nil, fmt.Errorf("client %d's lock program was too slow to start: %w", number, chaos.ErrNoReply)
+	}
+	return c, err
 }
 
 func (b *backend) startClient(number int, config agent.Config) (c *agent.Client, err error) {

@@ -81,6 +81,9 @@ func probe(ctx context.Context, r Run) (scheme chaos.Scheme, tokens bool, err er
 		}
 		return err
 	})
+	if errors.Is(err, chaos.ErrNoReply) { // a program that passes the probe does flush
+		err = fmt.Errorf("%w\nCheck that the program flushes its standard output after each reply", err)
+	}
 	return scheme, tokens, err
 }
 

@@ -183,8 +183,10 @@ func (g grid) missing() (lines []string) {
 			var locks groups
 			for _, scheme := range g.schemes {
 				cells := g.at(fault, scheme)
-				explains := func(c Cell) bool { return c.Outcome() == verdict && c.Why != "" }
-				if i := slices.IndexFunc(cells, explains); i >= 0 {
+				// The scenario is possible if it has a verdict with any guard.
+				impossible := slices.ContainsFunc(cells, Cell.impossible) && !slices.ContainsFunc(cells, Cell.decided)
+				i := slices.IndexFunc(cells, func(c Cell) bool { return c.Why != "" })
+				if i >= 0 && impossible == (verdict == notPossible) {
 					locks.add(cells[i].Why, scheme)
 				}
 			}

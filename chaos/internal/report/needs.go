@@ -30,8 +30,12 @@ func (g grid) needs(fault, scheme string) string {
 }
 
 // weakestCheck summarizes cells, which must be sorted from the weakest guard to the strongest. It
-// names a guard only if the lock was tried with a weaker one and broke.
+// names a guard only if the lock was tried with a weaker one and broke. A cell without a verdict
+// never hides a break or a surprise in another.
 func weakestCheck(cells []Cell) string {
+	if slices.ContainsFunc(cells, func(c Cell) bool { return c.broke() || !c.AsExpected() }) {
+		cells = slices.DeleteFunc(slices.Clone(cells), func(c Cell) bool { return !c.decided() })
+	}
 	first := slices.IndexFunc(cells, Cell.held)
 	switch {
 	case len(cells) == 0:
@@ -73,7 +77,7 @@ func (g grid) worst(scheme string) (broke tally, check string) {
 	for _, t := range []struct{ text, meaning string }{
 		{breaksGuarded, "no tested guard prevented it"},
 		{mixed, "mixed results"},
-		{breaksAlone, "guards " + notTried},
+		{breaksAlone, "no result with a guard"},
 		{holdsGuarded, "the lock alone " + notTried},
 		{undecided, "inconclusive"},
 	} {
@@ -106,7 +110,7 @@ var terms = legend{
 	{"cas", "a check that the data is unchanged since the client read it (compare-and-set, without a token)", "broke; passed with optimistic locking", "odd"},
 	{"mark", "a check that no other client has read the data since this client did", "broke; passed with a last-reader check", "odd"},
 	{holdsGuarded, "it passed with a check; the lock alone was not tried", "passed with a guard; not tried alone", "good"},
-	{breaksAlone, "the lock alone broke; checks were not tried", "broke; no guard was tried", "bad"},
+	{breaksAlone, "the lock alone broke, and no check has a result", "broke; no result with a guard", "bad"},
 	{breaksGuarded, "the lock broke with each check that was tried", "broke with every guard tried", "bad"},
 	{mixed, "it passed with a weaker check or none, but broke with a stronger one, as when tokens repeat", "passed, but broke with a stronger guard", "bad"},
 	{undecided, "inconclusive", "inconclusive", "none"},

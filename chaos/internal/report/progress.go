@@ -37,6 +37,8 @@ func (r Results) progressLines() (lines []string) {
 // progress describes the result of a cell in the Progress world.
 func (c Cell) progress() string {
 	switch {
+	case !c.decided():
+		return "Inconclusive, " + c.Symptom()
 	case !c.AsExpected():
 		return "UNEXPECTED, " + c.Symptom()
 	case c.broke():

@@ -107,27 +107,27 @@ type Cell struct {
 	LacksFault bool `json:"-"`
 }
 
-// AsExpected reports whether the cell has its expected verdict. If there is no expectation, any
-// conclusive verdict qualifies. A cell that is inconclusive because the machine was busy also
-// qualifies.
+// AsExpected reports whether the cell does not contradict its expected verdict. An inconclusive cell
+// shows nothing, so it contradicts nothing; see [Cell.Missed].
 func (c Cell) AsExpected() bool {
-	return c.Busy || c.Verdict == c.Expected || c.Expected == chaos.Unknown && c.Verdict != chaos.Inconclusive
+	return !c.decided() || c.Expected == chaos.Unknown || c.Verdict == c.Expected
 }
 
-// Exit returns the harness's exit status: 1 if any conclusive verdict was unexpected, otherwise 2
-// if any cell was inconclusive unexpectedly or because the machine was busy, and otherwise 0.
+// Missed reports whether the cell lacks a verdict that it should have had.
+func (c Cell) Missed() bool {
+	return c.Verdict == chaos.Inconclusive && (c.Busy || c.Expected != chaos.Inconclusive)
+}
+
+// Exit returns the harness's exit status: 1 if any verdict was unexpected, otherwise 2 if any cell
+// has missed its verdict, and otherwise 0.
 func (r Results) Exit() int {
-	status := 0
-	if slices.ContainsFunc(r.Cells, func(c Cell) bool { return c.Busy }) {
-		status = 2
+	switch {
+	case len(r.Unexpected()) > 0:
+		return 1
+	case slices.ContainsFunc(r.Cells, Cell.Missed):
+		return 2
 	}
-	for _, c := range r.Unexpected() {
-		if c.Verdict != chaos.Inconclusive {
-			return 1
-		}
-		status = 2
-	}
-	return status
+	return 0
 }
 
 // Unexpected returns the cells for which [Cell.AsExpected] is false.

@@ -281,7 +281,8 @@ func TestNeedsReturnsTheWeakestSufficientGuard(t *testing.T) {
 		{name: "no guard was tried", verdicts: outcomes{breaks}, want: "breaks alone"},
 		{name: "a repeated token is worse than none", verdicts: outcomes{holds, holds, breaks, holds}, want: "mixed"},
 		{name: "no guard helps", verdicts: outcomes{breaks, breaks, breaks, breaks}, want: "breaks"},
-		{name: "an inconclusive run", verdicts: outcomes{breaks, inconclusive, holds, holds}, want: "?"},
+		{name: "an inconclusive run", verdicts: outcomes{holds, inconclusive, holds, holds}, want: "?"},
+		{name: "a break wins", verdicts: outcomes{breaks, inconclusive, inconclusive, inconclusive}, want: "breaks alone"},
 		{name: "no run", verdicts: nil, want: ""},
 	}
 	for _, tt := range tests {

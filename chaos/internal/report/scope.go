@@ -111,10 +111,12 @@ func describeNodes(kind string) string {
 // caveats returns any warnings that the reader should see before the results.
 func (r Results) caveats() string {
 	embedded := r.usedMiniredis() && len(r.In(Live).Cells) > 0
+	missed := slices.ContainsFunc(r.Cells, func(c Cell) bool { return c.Missed() && !c.Busy })
 	return english.Sentences(
 		textIf(embedded, "This run used no Redis: its masters were miniredis, a fake Redis inside the harness."),
 		r.fallbacks(),
-		r.busyWarning())
+		r.busyWarning(),
+		textIf(missed, "Some runs did not reach the state under test, so they have no result."))
 }
 
 // where returns a phrase describing where the scenarios ran.

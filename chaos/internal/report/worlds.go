@@ -123,7 +123,7 @@ func newCellView(c Cell, s *Story) cellView {
 	case c.impossible():
 		expected = c.Why
 		s = nil
-	case c.Busy:
+	case !c.decided():
 		expected = "no result"
 	case !c.AsExpected():
 		expected = "expected: " + string(c.Expected)

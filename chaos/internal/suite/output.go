@@ -4,7 +4,6 @@ package suite
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -19,8 +18,7 @@ func printOutcome(w io.Writer, result live.Result, expected chaos.Outcome) {
 	v := result.Verdict
 	text := string(v.Outcome)
 	switch {
-	case expected == chaos.Unknown || errors.Is(result.Err, live.ErrBusy):
-		// Skip the comparison: the expected outcome is unknown, or a stall invalidated the run.
+	case expected == chaos.Unknown || v.Outcome == chaos.Inconclusive: // there is nothing to compare
 	case v.Outcome == expected:
 		text += ", as expected"
 	default:
