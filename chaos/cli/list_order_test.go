@@ -19,7 +19,7 @@ var firstScenarios = []string{
 	"pause-in-acquire",
 	"clock-jump",
 	"crash-no-persistence",
-	"failover-after-wrong-clock",
+	"server-dies",
 	"server-down",
 	"flush-alone",
 }

@@ -33,8 +33,8 @@ type search struct {
 }
 
 // searchFor returns the search for a scenario of the overview.
-func searchFor(scenario string) search {
-	s := search{faults: overview.Faults(scenario)}
+func searchFor(scenario, lock string) search {
+	s := search{faults: overview.Faults(scenario, lock)}
 	if scenario == "pause-in-acquire" {
 		s.filter = noHolderPauses
 	}
@@ -67,7 +67,7 @@ func TestSearchAgreesWithEveryCell(t *testing.T) {
 // assertSearchAgrees checks that the search corrupts the data if and only if the scenario does.
 func assertSearchAgrees(t *testing.T, scenario, lock string, guard chaos.Guard) {
 	t.Helper()
-	s := searchFor(scenario)
+	s := searchFor(scenario, lock)
 	if scriptCorrupts(t, scenario, lock, guard) {
 		s.onlyLostUpdates = true
 		plan := s.findCorruption(t, lock, guard, seedsToRefute)
@@ -95,7 +95,7 @@ func TestSearchRefutesAScriptWithAHarmlessTiming(t *testing.T) {
 	assert.False(t, scriptCorrupts(t, overview.HeldOnAll, "redlock", chaos.NoGuard), "the script must be harmless")
 }
 
-// The last row is safe with fencing only because of holders: the same plans lose an update without them.
+// Fencing survives a repeated token only because of holders: the same plans lose an update without them.
 func TestSearchLosesAnUpdateWithBareTokens(t *testing.T) {
 	bare := search{faults: []string{"bare-token"}, onlyLostUpdates: true}
 
@@ -114,7 +114,7 @@ func TestSearchLosesAnUpdateWithBareTokens(t *testing.T) {
 
 // The restart row is safe only because of the delay: the same search breaks the published algorithm.
 func TestSearchLosesAnUpdateAtARestartWithThePublishedAlgorithm(t *testing.T) {
-	restart := searchFor(overview.EmptyRestart)
+	restart := searchFor(overview.EmptyRestart, "redlock")
 	restart.onlyLostUpdates = true
 
 	assert.NotEmpty(t, restart.findCorruption(t, "redlock-published", chaos.NoGuard, seedsToRefute))

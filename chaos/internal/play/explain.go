@@ -71,6 +71,10 @@ var causes = map[string]struct{ onOne, onFive string }{
 	"crash-alone":                {emptyOnOne, "Client 1 has all five keys and loses only one, so client 2 falls short of a majority."},
 	"failover-after-wrong-clock": {failsOnOne, failsOnFive},
 	"bare-token":                 {failsOnOne, failsOnFive},
+	overview.ServerDies: {
+		failsOnOne,
+		"Master A dies, and no replica takes its place. Client 1 still has two of the other four, so client 2 falls short of a majority.",
+	},
 	overview.ServerDown: {
 		"No client gets the lock until the only server is back.",
 		"The other four masters are a majority, so the clients take turns as usual.",

@@ -41,7 +41,11 @@ func TestStoriesThatHoldWarnIfTheSearchFindsCorruption(t *testing.T) {
 			return
 		}
 		const workload = "counter 2x1 0" // two clients increment a counter once each, with seed 0
-		plan := fmt.Sprintf("%s %s %s %s", r.Plan.Scheme, faultOfScenario[r.Scenario], r.Plan.Guard, workload)
+		fault := faultOfScenario[r.Scenario]
+		if r.Scenario == overview.ServerDies { // its fault depends on the lock
+			fault = overview.Faults(r.Scenario, r.Plan.Scheme)[0]
+		}
+		plan := fmt.Sprintf("%s %s %s %s", r.Plan.Scheme, fault, r.Plan.Guard, workload)
 
 		found, err := Search(plan, firstSeed, schedules)
 

@@ -15,22 +15,18 @@ import (
 // minorityDown is the scenario that kills masters until only a quorum remains.
 const minorityDown = "minority-down"
 
-// conclusion returns the two sentences shown above the overview table. Each appears only if the run
+// conclusion returns the sentences shown above the overview table. Each appears only if the run
 // supports it.
 func (r Results) conclusion() string {
 	redlock, _ := schemes.ByName(r.sizedName(fiveMasters))
-	masters := numberWord(redlock.Masters)
-	spare := redlock.Masters - redlock.Quorum()
-	where := textIf(redlock.Masters > 1, " on one server or on "+masters+",")
-	// The table's own scenario kills only one master, so a larger number needs a later scenario.
-	spareTested := spare == 1 || r.liveCell(minorityDown, r.sizedName(fiveMasters), chaos.NoGuard).held()
-	down := textIf(spareTested, ", so "+numberWord(spare)+" may be down")
+	where := textIf(redlock.Masters > 1, ", on one server or "+numberWord(redlock.Masters))
+	benefit := "does not stop the locking"
+	if r.onlyRedlockSurvivesADeath() {
+		benefit = "neither stops the locking nor gives two holders"
+	}
 	return english.Sentences(
-		textIf(r.fencingHelps(),
-			"A lock alone can lose updates,"+where+" so the database must refuse a stale holder."),
-		textIf(r.onlyRedlockStaysAvailable(),
-			"Redlock mainly adds availability: it needs only a majority of its "+masters+
-				" servers, called masters"+down+"."),
+		textIf(r.fencingHelps(), "A lock alone can lose updates"+where+". Fencing stops that."),
+		textIf(r.onlyRedlockStaysAvailable(), "With Redlock, one server's death "+benefit+"."),
 	)
 }
 
@@ -61,17 +57,18 @@ func (r Results) recommendations() (all []recommendation) {
 		all = append(all, recommendation{
 			Case: canWait,
 			Advice: "one Redis is enough, including a managed one. " +
-				"But with automatic failover, a partition can leave two servers granting the same lock. " +
-				"On three or more independent masters, a partition alone cannot give quorumlock two holders.",
-			brief: canWait + " one Redis is enough. With failover, a partition can cause two holders.",
+				"But a failover can give two holders, whether the master has died or is only partitioned.",
+			brief: canWait + " one Redis is enough. But a failover can give two holders.",
 		})
 	}
 	if r.onlyRedlockStaysAvailable() {
-		const mustContinue = "If locking must continue while a server is down,"
+		mustContinue := "If a server's death must not stop locking" +
+			textIf(r.onlyRedlockSurvivesADeath(), " or give two holders") + ","
 		all = append(all, recommendation{
-			Case:   mustContinue,
-			Advice: "use Redlock. Three masters tolerate one server down, and five tolerate two.",
-			brief:  mustContinue + " use Redlock.",
+			Case: mustContinue,
+			Advice: "use Redlock, without replicas. Three masters tolerate one server down, and five tolerate two. " +
+				"A partition alone cannot give two holders either.",
+			brief: mustContinue + " use Redlock.",
 		})
 	}
 	if failed := r.unexpectedCorruption(); len(failed) > 0 {
@@ -96,7 +93,7 @@ func (r Results) guardRecommendation() recommendation {
 		corrupts = "If two holders could corrupt data, rather than just waste work,"
 		refuse   = "also make the database refuse one of them."
 	)
-	versionHelps := every(overview.Rows(), func(row overview.Row) bool {
+	versionHelps := every(r.rows(), func(row overview.Row) bool {
 		return r.always(Cell.held, chaos.GuardCAS, row.Scenario)
 	})
 	if !versionHelps {
@@ -128,6 +125,11 @@ func (r Results) fencingHelps() bool {
 func (r Results) onlyRedlockStaysAvailable() bool {
 	return r.always(Cell.held, chaos.NoGuard, overview.ServerDown) &&
 		Cell{Scheme: r.sizedName(fiveMasters)}.hasSpareMaster()
+}
+
+func (r Results) onlyRedlockSurvivesADeath() bool {
+	return r.cellOrSimulated(overview.ServerDies, oneMaster, chaos.NoGuard).corrupted() &&
+		r.cellOrSimulated(overview.ServerDies, r.sizedName(fiveMasters), chaos.NoGuard).held()
 }
 
 // always reports whether the predicate is true of the overview cells for the given scenario and

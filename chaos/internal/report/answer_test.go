@@ -31,9 +31,10 @@ var answerStatements = []answerStatement{
 	{phrase: "Redis is enough", unguarded: []string{"gc-pause"}},
 	{phrase: "corrupt data", unguarded: []string{"gc-pause"}, fenced: []string{"gc-pause"}, advisesFencing: true},
 	{phrase: "use Redlock", unguarded: []string{"server-down"}},
-	{phrase: "stale holder", unguarded: []string{"gc-pause"}, fenced: []string{"gc-pause"}},
-	{phrase: "adds availability", unguarded: []string{"server-down"}},
-	{phrase: "may be down", unguarded: []string{"server-down", "minority-down"}},
+	{phrase: "Fencing stops that", unguarded: []string{"gc-pause"}, fenced: []string{"gc-pause"}},
+	{phrase: "With Redlock, one server's death", unguarded: []string{"server-down"}},
+	{phrase: "nor gives two holders", unguarded: []string{"server-down", "server-dies"}},
+	{phrase: "or give two holders", unguarded: []string{"server-down", "server-dies"}},
 	{phrase: "cannot be fenced", unguarded: []string{"gc-pause"}},
 }
 
@@ -142,32 +143,32 @@ func TestConclusionCountsTheExistingMasters(t *testing.T) {
 		{
 			name:   "one master",
 			scheme: "redlock/1",
-			want:   []string{"lose updates, so the database must refuse a stale holder.**", "With only one master"},
+			want:   []string{"lose updates. Fencing stops that.**", "With only one master"},
 		},
 		{
 			name:   "three masters",
 			scheme: "redlock/3",
-			want:   []string{"or on three,", "so one may be down", "What three masters add"},
+			want:   []string{"or three.", "nor gives two holders", "What three masters add"},
 		},
 		{
 			name:   "two masters",
 			scheme: "redlock/2",
-			want:   []string{"or on two, so the database must refuse a stale holder.**", "server is down? | no | no |"},
+			want:   []string{"or two. Fencing stops that.**", "server is down? | no | no |"},
 		},
 		{
 			name:   "four masters",
 			scheme: "redlock/4",
-			want:   []string{"or on four,", "so one may be down"},
+			want:   []string{"or four.", "nor gives two holders"},
 		},
 		{
 			name:   "six masters",
 			scheme: "redlock/6",
-			want:   []string{"or on six,", "so two may be down"},
+			want:   []string{"or six.", "nor gives two holders"},
 		},
 		{
 			name:   "seven masters",
 			scheme: "redlock/7",
-			want:   []string{"or on seven,", "so three may be down", "What seven masters add"},
+			want:   []string{"or seven.", "nor gives two holders", "What seven masters add"},
 		},
 	}
 	for _, tt := range tests {
@@ -409,15 +410,6 @@ func TestAnswerRecommendsFencingUnlessAnotherRealRunContradictsIt(t *testing.T) 
 		r := overviewRun()
 		r.Cells = slices.Insert(r.Cells, 0, tt.other)
 
-		assertContainsIff(t, tt.want, r.conclusion(), "refuse a stale holder", name)
+		assertContainsIff(t, tt.want, r.conclusion(), "Fencing stops that", name)
 	}
-}
-
-// The table's own scenario kills one master, which is all that three can spare.
-func TestConclusionNeedsNoFurtherScenarioForOneSpareMaster(t *testing.T) {
-	r := overviewRun()
-	renameRedlock(r, "redlock/3")
-	r.Cells = slices.DeleteFunc(r.Cells, func(c Cell) bool { return c.Fault == minorityDown })
-
-	assert.Contains(t, r.conclusion(), "so one may be down")
 }

@@ -50,7 +50,7 @@ func (r Results) addShortAnswer(d *document) {
 // overviewMarkdown returns the conclusion, both overview tables and the advice. "make results"
 // copies them into the README, from the bold conclusion up to picturesAbout.
 func (r Results) overviewMarkdown() string {
-	t := r.wideOverview()
+	t := r.overview()
 	head := []string{t.Title + " (" + t.Where + ")"}
 	for _, column := range t.Columns {
 		head = append(head, column.Label())
@@ -64,8 +64,7 @@ func (r Results) overviewMarkdown() string {
 	for _, note := range t.Notes {
 		d.paragraphs(cmp.Or(note.markdown, asteriskEscaper.Replace(note.Text)))
 	}
-	d.paragraphs(english.Sentences(r.restartSummary(), exceptionsLink))
-	d.paragraphs(markdown(t.questionTexts()), throughputNote)
+	d.paragraphs(markdown(t.questionTexts()), english.Sentences(exceptionsLink, throughputNote))
 	var advice []string
 	for _, a := range r.recommendations() {
 		advice = append(advice, english.Sentences(bold(a.Case), a.Advice))
@@ -79,16 +78,10 @@ const exceptionsLink = "See also [the exceptions](RESULTS.md#exceptions)."
 // addExceptions adds what the overview table leaves out. It is not part of overviewMarkdown, so that it
 // stays out of the README.
 func (r Results) addExceptions(d *document) {
-	t := r.wideOverview()
+	t := r.overview()
 	tokens := english.Sentences(bold(t.Tokens.Result), cmp.Or(t.Tokens.markdown, t.Tokens.Text))
 	d.section(true, "## Exceptions", t.Restart.markdown, addedToken, tokens, r.aboutOneRedis(),
-		r.otherLocksNote(), r.evidence())
-}
-
-// otherLocksNote says how far the overview table applies to other Redis locks.
-func (r Results) otherLocksNote() string {
-	const plainCounter = "A token from a plain INCR counter can repeat after data loss alone."
-	return english.Sentences(r.aboutPublished(), textIf(r.tokenNote().Result != "", plainCounter))
+		r.aboutPublished(), r.evidence())
 }
 
 func bold(text string) string { return textIf(text != "", "**"+text+"**") }

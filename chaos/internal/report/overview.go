@@ -30,8 +30,6 @@ type overviewTable struct {
 
 	// Remarks follow both tables in the HTML report, so that they push neither off a phone's screen.
 	Remarks []string
-
-	wide bool // an answer has room to spell out its exception
 }
 
 type overviewRow struct {
@@ -46,15 +44,27 @@ type overviewCell struct {
 	source  string        // where the cell ran, unless on the table's servers
 }
 
-const unexpectedMark, bareMajorityMark = "!", "*"
+const unexpectedMark, bareMajorityMark, newClientMark = "!", "*", "†"
+
+// rows returns the rows of the overview table. Stored results may have a wrong clock and a failover
+// instead of a server's death.
+func (r Results) rows() []overview.Row {
+	rows := overview.Rows()
+	if !r.ran(overview.ServerDies) && r.ran(wrongClockThenLoss) {
+		i := slices.IndexFunc(rows, func(row overview.Row) bool { return row.Scenario == overview.ServerDies })
+		rows[i].Label, rows[i].Scenario = "a wrong clock, then a failover", wrongClockThenLoss
+	}
+	return rows
+}
+
+func (r Results) ran(scenario string) bool {
+	return slices.ContainsFunc(r.Cells, func(c Cell) bool { return c.Fault == scenario })
+}
 
 // heldOnAllRow returns the row about data loss on one server while the holder has all servers.
 // Stored results may have an empty restart instead of FLUSHALL.
 func (r Results) heldOnAllRow() overview.Row {
-	ran := func(scenario string) bool {
-		return slices.ContainsFunc(r.Cells, func(c Cell) bool { return c.Fault == scenario })
-	}
-	if !ran(overview.HeldOnAll) && ran(restartAlone) {
+	if !r.ran(overview.HeldOnAll) && r.ran(restartAlone) {
 		return overview.Row{Label: "Does the lock survive one empty restart?", Scenario: restartAlone}
 	}
 	return overview.Row{Label: "Does the lock survive FLUSHALL on one server?", Scenario: overview.HeldOnAll}
@@ -69,14 +79,8 @@ func isHeldOnAll(scenario string) bool {
 // Uncommon cell results. The table explains them only if they appear.
 const broke, noResult = "BROKE", "no result"
 
-// overview returns the overview table for a terminal or a phone.
-func (r Results) overview() overviewTable { return r.newOverview(false) }
-
-// wideOverview returns the overview table for Markdown.
-func (r Results) wideOverview() overviewTable { return r.newOverview(true) }
-
-// newOverview builds the overview table from the run's scenario results.
-func (r Results) newOverview(wide bool) overviewTable {
+// overview builds the overview table from the run's scenario results.
+func (r Results) overview() overviewTable {
 	redlock, _ := schemes.ByName(r.sizedName(fiveMasters))
 	t := overviewTable{
 		Title:   "Is an update lost?",
@@ -84,7 +88,6 @@ func (r Results) newOverview(wide bool) overviewTable {
 		Columns: overview.Columns(),
 		Remarks: []string{english.Sentences(withoutMarkup(addedToken), r.aboutPublished()), r.aboutOneRedis()},
 		Tokens:  r.tokenNote(),
-		wide:    wide,
 	}
 	for i, column := range t.Columns {
 		t.Columns[i].Scheme = r.sizedName(column.Scheme)
@@ -93,7 +96,7 @@ func (r Results) newOverview(wide bool) overviewTable {
 	if r.usedMiniredis() {
 		servers = "miniredis"
 	}
-	for _, row := range overview.Rows() {
+	for _, row := range r.rows() {
 		if row.Scenario == overview.ServerDown {
 			row.Label = "Can I lock while " + row.Label + "?"
 			t.addQuestion(r, row)
@@ -104,6 +107,9 @@ func (r Results) newOverview(wide bool) overviewTable {
 	t.addQuestion(r, r.heldOnAllRow())
 	if r.delayHelps() {
 		t.Restart = r.restartNote()
+	}
+	if r.cellOrSimulated(overview.EmptyRestart, plainLock, chaos.GuardReadsWrites).corrupted() {
+		t.Notes = append(t.Notes, plainCounterNote)
 	}
 	t.Where = fmt.Sprintf("quorumlock on 1 or %d %s", redlock.Masters, servers)
 	if redlock.Masters == 1 { // the user supplied only one master
@@ -152,11 +158,11 @@ func (t *overviewTable) newCell(r Results, row overview.Row, column overview.Col
 	lostOnBareMajority := row.OneServer && c.broke() && c.hasSpareMaster()
 	yesHasException := isHeldOnAll(row.Scenario) && c.held() && c.quorumsMayShareOneMaster()
 	switch {
-	case yesHasException && t.wide:
-		cell.Text += ", unless it was " + onBareMajority(c.Scheme)
 	case yesHasException:
 		redlock, _ := schemes.ByName(c.Scheme)
-		cell.Text += fmt.Sprint(", unless on just ", redlock.Quorum())
+		cell.Text += fmt.Sprintf(", if %d of %d have it", redlock.Quorum()+1, redlock.Masters)
+	case row.Scenario == overview.EmptyRestart && c.Scheme == oneMaster && c.corrupted() && r.delayHelps():
+		annotate(newClientMark, r.newClientNote())
 	case lostOnBareMajority:
 		annotate(bareMajorityMark, bareMajorityNote(c.Scheme))
 	}

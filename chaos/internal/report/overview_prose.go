@@ -25,11 +25,11 @@ var noteMarkup = regexp.MustCompile("\\[(.*?)\\]\\(.*?\\)|[*`]")
 func withoutMarkup(markdown string) string { return noteMarkup.ReplaceAllString(markdown, "$1") }
 
 // tableAbout precedes the table.
-const tableAbout = "The first five rows are Kleppmann's scenarios. LOST means that a client overwrote another's " +
-	"update. A safe run lost none, but is not a proof."
+const tableAbout = "The first five rows are Kleppmann's. In the last, one Redis fails over to its replica. " +
+	"LOST is an overwritten update. A safe run had none, but is no proof."
 
 // throughputNote follows the second table in Markdown.
-const throughputNote = "[speed.md](docs/results/speed.md#results) has the measured throughput of both."
+const throughputNote = "[speed.md](docs/results/speed.md#results) has the throughput of both."
 
 // addedToken is in Markdown, and also appears in the HTML report.
 const addedToken = "The published Redlock algorithm has no token, so quorumlock " +
@@ -39,12 +39,13 @@ var (
 	fencingNote = footnote{
 		Text: "Fencing gives each holder a larger token, and the database refuses stale ones.",
 		markdown: "With *fencing*, each holder gets a larger number than the last, its *token*, and a guard in the " +
-			"database refuses reads and writes with a smaller one.",
+			"database refuses reads and writes with a smaller one. Redlock calls its servers *masters*.",
 	}
-	unexpectedNote = footnote{Text: unexpectedMark + " This result was NOT expected."}
+	plainCounterNote = footnote{Text: "Fencing is safe here with quorumlock's tokens, but not with a plain INCR."}
+	unexpectedNote   = footnote{Text: unexpectedMark + " This result was NOT expected."}
 )
 
-// A tokenNote says what fencing did in the row in which two holders get the same token. The zero
+// A tokenNote says what fencing did in the scenario in which two holders get the same token. The zero
 // value says nothing.
 type tokenNote struct {
 	Result string // shown in bold
@@ -54,9 +55,11 @@ type tokenNote struct {
 var (
 	sameTokenRefused = tokenNote{
 		Result: "Fencing also holds if two holders get the same token.",
-		Text: "Data loss after a wrong clock can cause that. The database then accepts only the first to use the token, " +
-			"which may refuse the rightful holder. A bare token, sent without its holder, lacks this protection (SCENARIO=bare-token).",
-		markdown: "After data loss, as in a restart or a failover, tokens rely on the server's clock, so a wrong clock can repeat one. " +
+		Text: "A wrong clock, then a failover, can cause that. The database then accepts only the first to use the token, " +
+			"which may refuse the rightful holder. To tell them apart, it needs each holder's ID. " +
+			`A token without that ID, a "bare token", lacks this protection (SCENARIO=bare-token).`,
+		markdown: "After data loss, tokens rely on the server's clock. So a wrong clock, then a failover, can repeat one " +
+			"(`SCENARIO=" + wrongClockThenLoss + "`). " +
 			"The guard therefore also records which holder used a token first, and refuses any other, even the rightful one. " +
 			"It finds the holder in the lock's context. With any other context, the token is *bare*, and " +
 			"[the guard accepts both holders](docs/design/proofs/tokens.md#what-remains).",
@@ -66,14 +69,14 @@ var (
 	sameTokenAccepted = tokenNote{
 		Result: "In this run, fencing failed when data loss followed a wrong clock.",
 		Text: "After data loss, tokens rely on the clock, so a wrong clock can repeat one. " +
-			"This run's clients sent bare tokens, without a holder, so the database accepted both.",
+			"This run's clients sent bare tokens, without their holder's ID, so the database accepted both.",
 	}
 )
 
 // tokenNote returns the note that the run supports.
 func (r Results) tokenNote() tokenNote {
 	lostWithBareTokens := slices.ContainsFunc(r.Cells, func(c Cell) bool {
-		return c.inOverview() && c.predatesHolders() && c.corrupted()
+		return c.Fault == wrongClockThenLoss && c.predatesHolders() && c.corrupted()
 	})
 	switch {
 	case lostWithBareTokens:
@@ -93,16 +96,13 @@ func (r Results) repeatsTokens() bool {
 
 // bareMajorityNote explains the mark in the first table.
 func bareMajorityNote(scheme string) footnote {
-	condition := "contention or an outage left the lock " + onBareMajority(scheme) + " servers."
+	redlock, _ := schemes.ByName(scheme)
+	condition := fmt.Sprintf("contention or an outage left the lock on just %d of the %d servers.",
+		redlock.Quorum(), redlock.Masters)
 	return footnote{
 		Text:     bareMajorityMark + " Lost only if " + condition,
 		markdown: asteriskEscaper.Replace(bareMajorityMark) + " Only if " + condition,
 	}
-}
-
-func onBareMajority(scheme string) string {
-	redlock, _ := schemes.ByName(scheme)
-	return fmt.Sprintf("on just %d of the %d", redlock.Quorum(), redlock.Masters)
 }
 
 // aboutOneRedis keeps readers from taking the columns for one Redis for their own SET NX lock. If
@@ -122,7 +122,8 @@ const pauseInAcquire = "pause-in-acquire"
 // difference that restartNote describes.
 func (r Results) aboutPublished() string {
 	differs := r.delayHelps() && r.publishedBreaksAtRestart()
-	same := every(overview.Scenarios(), func(scenario string) bool {
+	same := every(append(r.rows(), overview.Row{Scenario: overview.HeldOnAll}), func(row overview.Row) bool {
+		scenario := row.Scenario
 		if scenario == overview.EmptyRestart && r.delayHelps() {
 			return differs
 		}
@@ -147,10 +148,11 @@ func (r Results) publishedBreaksAtRestart() bool {
 	return r.cellOrSimulated(overview.EmptyRestart, r.sizedName(publishedLock), chaos.NoGuard).corrupted()
 }
 
-// restartSummary is the one sentence of restartNote that stands beside the table.
-func (r Results) restartSummary() string {
-	reason := textIf(r.publishedBreaksAtRestart(), "An empty restart breaks Redlock as published, so ")
-	return textIf(r.delayHelps(), reason+"quorumlock gives a server no vote for one lease if it sees that it has restarted empty.")
+// newClientNote explains the mark at one Redis's empty restart, and why Redlock is safe beside it.
+func (r Results) newClientNote() footnote {
+	return footnote{Text: english.Sentences(newClientMark,
+		"Only for a client that connects after the restart. Others give that server no vote for one lease.",
+		textIf(r.publishedBreaksAtRestart(), "Redlock as published lacks that rule, and is LOST here."))}
 }
 
 // restartNote explains the row in which a server restarts empty.
@@ -164,7 +166,7 @@ func (r Results) restartNote() footnote {
 			"quorumlock gives a server no vote for one lease after it restarts without an append-only file, or evicts keys.",
 			"It [still breaks](docs/operate/masters-reference.md#what-still-loses-a-lock) after a failover, `FLUSHALL` or a restore",
 			"from a backup, or in a new process",
-			"after all servers have restarted empty. That last case is the LOST for one Redis."),
+			"after all servers have restarted empty."),
 	}
 }
 

@@ -30,10 +30,10 @@ func TestOverviewShowsWhetherUpdatesWereLost(t *testing.T) {
 		{name: "a write arrives late", want: needsFencing},
 		{name: "a client pauses while acquiring", want: "safe, safe, safe, safe"},
 		{name: "a server's clock jumps", want: needsBareMajority},
-		{name: "a server restarts empty", want: "LOST, safe, safe, safe"},
-		{name: "a wrong clock, then a failover", want: "LOST, LOST*, safe, safe"},
+		{name: "a server restarts empty", want: "LOST†, safe, safe, safe"},
+		{name: "a server dies", want: "LOST, safe, safe, safe"},
 		{name: "is locking available while a server is down?", want: "no, yes"},
-		{name: "does the lock survive FLUSHALL on one server?", want: "no, yes, unless on just 3"},
+		{name: "does the lock survive FLUSHALL on one server?", want: "no, yes, if 4 of 5 have it"},
 	}
 
 	rows := allRows(overviewRun())
@@ -148,30 +148,28 @@ func TestOverviewAnswersWhetherALockSurvivesFromTheRunsWithoutAGuard(t *testing.
 
 func TestOverviewQualifiesAYesIfABareMajorityWouldNotSurvive(t *testing.T) {
 	tests := []struct {
-		scheme       string
-		verdict      chaos.Outcome
-		narrow, wide string
+		scheme  string
+		verdict chaos.Outcome
+		want    string
 	}{
-		{scheme: "redlock", verdict: chaos.Holds, narrow: "yes, unless on just 3", wide: "yes, unless it was on just 3 of the 5"},
-		{scheme: "redlock/3", verdict: chaos.Holds, narrow: "yes, unless on just 2", wide: "yes, unless it was on just 2 of the 3"},
-		{scheme: "redlock/7", verdict: chaos.Holds, narrow: "yes, unless on just 4", wide: "yes, unless it was on just 4 of the 7"},
-		{scheme: "redlock/1", verdict: chaos.Holds, narrow: "yes", wide: "yes"},
-		{scheme: "redlock/2", verdict: chaos.Holds, narrow: "yes", wide: "yes"},
-		{scheme: "redlock/4", verdict: chaos.Holds, narrow: "yes", wide: "yes"},
-		{scheme: "redlock", verdict: chaos.Breaks, narrow: "no", wide: "no"},
-		{scheme: "redlock", verdict: chaos.Inconclusive, narrow: noResult, wide: noResult},
+		{scheme: "redlock", verdict: chaos.Holds, want: "yes, if 4 of 5 have it"},
+		{scheme: "redlock/3", verdict: chaos.Holds, want: "yes, if 3 of 3 have it"},
+		{scheme: "redlock/7", verdict: chaos.Holds, want: "yes, if 5 of 7 have it"},
+		{scheme: "redlock/1", verdict: chaos.Holds, want: "yes"},
+		{scheme: "redlock/2", verdict: chaos.Holds, want: "yes"},
+		{scheme: "redlock/4", verdict: chaos.Holds, want: "yes"},
+		{scheme: "redlock", verdict: chaos.Breaks, want: "no"},
+		{scheme: "redlock", verdict: chaos.Inconclusive, want: noResult},
 	}
 	for _, tt := range tests {
 		t.Run(tt.scheme+" "+string(tt.verdict), func(t *testing.T) {
 			c := Cell{World: Live, Fault: overview.HeldOnAll, Scheme: tt.scheme, Guard: chaos.NoGuard, Verdict: tt.verdict}
 			r := Results{Cells: []Cell{c}}
 
-			narrow, wide := r.overview(), r.wideOverview()
+			table := r.overview()
 
-			assert.Equal(t, "not run, "+tt.narrow, textsOf(narrow.Questions[1]))
-			assert.Equal(t, "not run, "+tt.wide, textsOf(wide.Questions[1]))
-			assert.NotContains(t, narrow.Notes, bareMajorityNote(tt.scheme), "that note is the first table's")
-			assert.NotContains(t, wide.Notes, bareMajorityNote(tt.scheme))
+			assert.Equal(t, "not run, "+tt.want, textsOf(table.Questions[1]))
+			assert.NotContains(t, table.Notes, bareMajorityNote(tt.scheme), "that note is the first table's")
 		})
 	}
 }
@@ -184,6 +182,18 @@ func TestOverviewLeavesAQuestionOpenIfStoredResultsLackItsScenario(t *testing.T)
 
 	assert.Equal(t, "not run, not run", textsOf(questions[len(questions)-1]))
 	assert.Contains(t, english.Sentences(r.answer()...), "WHERE version", "the advice on optimistic locking must stay")
+}
+
+func TestOverviewShowsTheRowThatStoredResultsMeasured(t *testing.T) {
+	r := overviewRun()
+	r.Cells = slices.DeleteFunc(r.Cells, func(c Cell) bool { return c.Fault == overview.ServerDies })
+
+	text := r.overviewMarkdown()
+
+	assert.Contains(t, text, `| a wrong clock, then a failover | LOST | LOST\* | safe | safe |`)
+	assert.Contains(t, text, "one server's death does not stop the locking.")
+	assert.Contains(t, text, "WHERE version", "the advice on optimistic locking must stay")
+	assert.NotContains(t, text, "a server dies")
 }
 
 func TestOverviewIgnoresRunsThatItsCellsDoNotNeed(t *testing.T) {
@@ -221,7 +231,7 @@ func TestOverviewKeepsItsColumnsInATerminalIfRowsAreSimulated(t *testing.T) {
 	}
 	table := r.overview()
 
-	lines := table.lines("")
+	lines := table.lines()
 
 	head := slices.IndexFunc(lines, func(line string) bool { return strings.HasPrefix(line, table.Where) })
 	column := strings.Index(lines[head], table.Columns[0].Servers)

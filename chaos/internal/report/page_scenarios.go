@@ -66,7 +66,12 @@ var illustrations = map[string]struct {
 			{"quorumlock's Redlock, lock alone", fiveMasters, chaos.NoGuard},
 		},
 	},
-	wrongClockThenLoss: {
+	overview.ServerDies: {
+		"Client 1 gets the lock, and one of its servers dies. One Redis fails over to a replica that lacks the lock. " +
+			"Redlock has no replicas, and a partition has left client 1 with a bare majority. Then client 2 asks for the lock.",
+		[2]setup{{"One Redis, lock alone", oneMaster, chaos.NoGuard}, redlockAlone},
+	},
+	wrongClockThenLoss: { // see Results.rows
 		"This scenario attacks quorumlock's tokens, which rely on the clocks after data loss. A master's clock is wrong " +
 			"for a while. Later, a replica that lacks the last grant replaces the master.",
 		[2]setup{redlockAlone, redlockFenced},
@@ -79,7 +84,7 @@ var illustrations = map[string]struct {
 
 // illustrate returns the rows of the overview table for which a run can be drawn.
 func (p page) illustrate(r Results, ids ids) (all []scenarioView) {
-	for _, row := range overview.Rows() {
+	for _, row := range r.rows() {
 		illustration := illustrations[row.Scenario]
 		v := scenarioView{ID: ids.make("scenario", row.Scenario), Heading: row.Label, Script: illustration.script}
 		_, v.Source = grid{world: Live}.describe(row.Scenario)

@@ -74,7 +74,7 @@ func TestShortPageDrawsEachRowOfTheTable(t *testing.T) {
 		pauseInAcquire:        {lost, safe},
 		"clock-jump":          {lost, safe},
 		overview.EmptyRestart: {lost, safe},
-		wrongClockThenLoss:    {lost, safe},
+		overview.ServerDies:   {lost, safe},
 		overview.ServerDown:   {"locking stops", "locking stays available"},
 	}
 

@@ -35,7 +35,7 @@ func (r Results) summary() []string {
 	if conclusion := r.conclusion(); conclusion != "" {
 		lines = slices.Concat(lines, blank, paragraph(conclusion))
 	}
-	lines = slices.Concat(lines, blank, r.overview().lines(r.restartSummary()), blank)
+	lines = slices.Concat(lines, blank, r.overview().lines(), blank)
 	advice := r.recommendations()
 	if len(advice) > 0 {
 		lines = append(lines, adviceTitle)
@@ -73,9 +73,9 @@ func (r Results) expectations() string {
 	return "Every run" + textIf(r.count(chaos.Inconclusive) > 0, " with a result") + soFar + " ended as the harness predicted."
 }
 
-// lines formats both overview tables for a terminal, with the remark between them. To fit the screen,
-// each pair of columns shares a heading.
-func (t overviewTable) lines(remark string) []string {
+// lines formats both overview tables for a terminal. To fit the screen, each pair of columns shares a
+// heading.
+func (t overviewTable) lines() []string {
 	labelWidth, oneWidth, fiveWidth := 41, 10, 8 // these fill the screen's width
 	for _, row := range t.Rows {
 		if n := len(row.Heading()); n > labelWidth { // it says where the row ran
@@ -98,7 +98,7 @@ func (t overviewTable) lines(remark string) []string {
 	for _, note := range t.Notes {
 		lines = append(lines, paragraph(note.Text)...)
 	}
-	lines = append(append(lines, paragraph(remark)...), "")
+	lines = append(lines, "")
 	questions, questionWidth := t.questionTexts(), 0
 	for _, row := range questions {
 		questionWidth = max(questionWidth, len(row[0]))

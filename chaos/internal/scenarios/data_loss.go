@@ -395,6 +395,39 @@ var failover = chaos.Scenario{
 	},
 }
 
+// Redlock's masters need no replicas, so its dead master stays dead.
+var serverDies = chaos.Scenario{
+	Name:   "server-dies",
+	Source: failover.Source,
+	About: "client 1 gets a majority, and one of those servers dies; one Redis fails over to a replica that lacks the lock, " +
+		"whereas Redlock has no replicas; client 2 asks for the lock",
+	TTL: lease * 10,
+	Expect: withPublished(chaos.Holds, map[string]chaos.Expectation{
+		"redlock-one": chaos.GuardsHold(),
+		"redlock":     chaos.Everywhere(chaos.Holds),
+	}),
+
+	Durable:      true,
+	NeedsReplica: true,
+	Play: func(s *chaos.Script) {
+		one, two := s.Client(1), s.Client(2)
+		die := func(master string) { s.Kill(master) }
+		if len(s.Masters()) == 1 {
+			s.PauseReplication("A")
+			die = s.Failover
+		}
+		one.Partition(s.Minority()...)
+		one.Acquire()
+		one.Read()
+		die("A")
+		two.TryAcquire()
+		workConcurrently(one, two)
+		if !two.Granted() && len(s.Minority()) > 0 {
+			work(two) // on the masters that are left
+		}
+	},
+}
+
 var eviction = chaos.Scenario{
 	Name:   "eviction",
 	Source: `Redis documentation, "Distributed locks with Redis", "Performance, crash recovery and fsync"; RedLock.net #101`,

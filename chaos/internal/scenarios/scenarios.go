@@ -96,6 +96,7 @@ func All() []chaos.Scenario {
 		leaderHangs,
 		partitionAsymmetric,
 		failover,
+		serverDies,
 		sentinelFailover,
 		sentinelFailoverWait,
 		sentinelCutOff,

@@ -78,9 +78,10 @@ func TestShortRunSearchesEachCellOfTheTable(t *testing.T) {
 	}
 
 	for _, scenario := range overview.Scenarios() {
-		require.NotEmpty(t, overview.Faults(scenario), scenario)
-		for _, fault := range overview.Faults(scenario) {
-			for _, column := range overview.Columns() {
+		for _, column := range overview.Columns() {
+			faults := overview.Faults(scenario, column.Scheme)
+			require.NotEmpty(t, faults, scenario)
+			for _, fault := range faults {
 				assert.Contains(t, searched, fmt.Sprint(fault, column.Scheme, column.Guard))
 			}
 		}

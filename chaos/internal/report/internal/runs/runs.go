@@ -173,12 +173,12 @@ func madeUpSearch(faultCount int) (cells []report.Cell, stories []report.Story) 
 	return cells, stories
 }
 
-// Overview simulates the scenarios of the table and its conclusion, as a complete run.
+// Overview simulates the scenarios of the table and its exceptions, as a complete run.
 func Overview() report.Results {
 	r, _ := Smallest()
 	r.Cells = nil
 	for _, scenario := range scenarios.All() {
-		if !overview.Has(scenario.Name, fiveMasters, chaos.NoGuard) && scenario.Name != "minority-down" {
+		if !overview.Has(scenario.Name, fiveMasters, chaos.NoGuard) && scenario.Name != "failover-after-wrong-clock" {
 			continue
 		}
 		for _, name := range []string{plainLock, "redlock-published", oneMaster, fiveMasters} {
