@@ -40,15 +40,15 @@ func saveResults(folder string, r report.Results, stories []report.Story) error 
 		report.SaveFencedPicture(filepath.Join(folder, pictureFile), stories))
 }
 
-// saveReport writes the HTML report to path, then compiles the playground, which takes a minute the
-// first time, and rewrites the report to include it. The build uses every core, so it must not run
-// concurrently with a scenario. The playground is left out if the run was short, playgroundVar is 0,
-// ctx is done or the build fails, none of which is an error.
-func saveReport(ctx context.Context, w io.Writer, path string, r report.Results, stories []report.Story) error {
+// saveReport writes the HTML report to path. If withPlayground is set, it then compiles the playground,
+// which takes a minute the first time, and rewrites the report to include it. The build uses every
+// core, so it must not run concurrently with a scenario. The playground is left out if playgroundVar is
+// 0, ctx is done or the build fails, none of which is an error.
+func saveReport(ctx context.Context, w io.Writer, path string, r report.Results, stories []report.Story, withPlayground bool) error {
 	if err := report.SaveHTML(path, r, stories, nil); err != nil {
 		return err
 	}
-	if r.Meta.Short || os.Getenv(playgroundVar) == "0" || ctx.Err() != nil {
+	if !withPlayground || os.Getenv(playgroundVar) == "0" || ctx.Err() != nil {
 		return nil
 	}
 	fmt.Fprintf(w, "You can open %s now.\n", path)

@@ -30,7 +30,7 @@ func TestReportWithoutGoExplainsHowToBuildThePlayground(t *testing.T) {
 	t.Setenv("PATH", "")        // hides the go command
 	path := filepath.Join(t.TempDir(), pageFile)
 
-	err := saveReport(t.Context(), io.Discard, path, report.Results{}, nil)
+	err := saveReport(t.Context(), io.Discard, path, report.Results{}, nil, true)
 
 	require.NoError(t, err)
 	assert.Contains(t, readFile(t, path), "make play")

@@ -62,7 +62,8 @@ RESULTS.md, --matrix and --claims need the results of chaos run --all.`,
 			if err != nil {
 				return err
 			}
-			return saveReport(cmd.Context(), cmd.ErrOrStderr(), html, r, stories)
+			ranAll := !r.Meta.Short && r.Meta.Partial == "" && len(r.Locks) == 0
+			return saveReport(cmd.Context(), cmd.ErrOrStderr(), html, r, stories, ranAll)
 		},
 	}
 	cmd.Flags().StringVar(&html, "html", "", "write the HTML report to this file instead")

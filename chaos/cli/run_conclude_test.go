@@ -72,7 +72,7 @@ func TestConcludeNamesThePageBeforeItCompilesThePlayground(t *testing.T) {
 	require.NoError(t, err)
 	defer w.Close()
 
-	err = conclude(t.Context(), w, recordOf(heldCell), onePlannedRun, runFlags{out: out}, nil)
+	err = conclude(t.Context(), w, recordOf(heldCell), onePlannedRun, runFlags{out: out, All: true}, nil)
 
 	require.NoError(t, err)
 	beforeCompiling := readFile(t, seen)
@@ -104,7 +104,7 @@ func TestConcludeEndsWithTheTableAndPrintsFormulasOnlyForNumbers(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			flags := runFlags{out: t.TempDir(), gaveNumbers: tt.gaveNumbers}
+			flags := runFlags{out: t.TempDir(), gaveNumbers: tt.gaveNumbers, All: true}
 			var printed strings.Builder
 
 			err := conclude(t.Context(), &printed, record, len(record.Cells), flags, nil)
@@ -127,6 +127,17 @@ func TestConcludeEndsWithTheTableAndPrintsFormulasOnlyForNumbers(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestConcludeCompilesNoPlaygroundForOneScenario(t *testing.T) {
+	t.Setenv(playgroundVar, "") // enables the playground, which TestMain has turned off
+	t.Setenv("PATH", "")        // a compilation would begin, and fail
+	var printed strings.Builder
+
+	err := conclude(t.Context(), &printed, recordOf(heldCell), onePlannedRun, runFlags{out: t.TempDir()}, nil)
+
+	require.NoError(t, err)
+	assert.NotContains(t, printed.String(), "Compiling")
 }
 
 func TestConcludeEndsAShortRunWithItsReportAndWhatAllAdds(t *testing.T) {
