@@ -12,6 +12,7 @@ import (
 	"os/signal"
 	"sync"
 	"syscall"
+	"testing"
 
 	"github.com/quorumlock/quorumlock/chaos/internal/nodes"
 	"github.com/quorumlock/quorumlock/chaos/internal/property/execute"
@@ -19,6 +20,7 @@ import (
 	"github.com/quorumlock/quorumlock/internal/servers/masters"
 	"github.com/quorumlock/quorumlock/internal/servers/masters/embedded"
 	"github.com/quorumlock/quorumlock/internal/servers/masters/probe"
+	"github.com/quorumlock/quorumlock/internal/testing/testenv"
 )
 
 // OpenServers returns the masters that -nodes selects. The first call opens them, and prints its
@@ -30,6 +32,15 @@ func (env *Env) OpenServers() (execute.Servers, error) {
 		s.pools, s.err = s.openPools(env.Flags.Nodes)
 	})
 	return s.pools, s.err
+}
+
+// StopServers stops the masters that earlier runs have started. Call it after the last property that
+// needs them.
+func (env *Env) StopServers(t *testing.T) {
+	s := &env.servers
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	testenv.NoError(t, await.Each(s.opened, (*nodes.Masters).Clear))
 }
 
 // servers owns the real masters of an Env.

@@ -187,8 +187,11 @@ func (p *Pool) Return(all []*Master) error {
 	return await.Each(all, func(m *Master) error { return p.stock.Return(m, m.reset(ctx) == nil) })
 }
 
+// Clear closes all masters, including those in use. A later Take starts new ones.
+func (p *Pool) Clear() error { return p.stock.Clear() }
+
 // Close closes all masters, including those in use.
 func (p *Pool) Close() error {
 	p.closed.Store(true)
-	return p.stock.Clear()
+	return p.Clear()
 }
