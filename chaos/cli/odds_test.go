@@ -106,17 +106,17 @@ func TestOddsLetsOnlyGivenFlagsChangeAPreset(t *testing.T) {
 	assert.Contains(t, out, "The lease is 15 s, and a round trip takes 2 ms. There is one leader. There are 9 clients")
 }
 
-func TestOddsBeginsWithItsVerdict(t *testing.T) {
+func TestOddsEndsWithItsVerdict(t *testing.T) {
 	tests := []struct{ name, args, want string }{
 		{
 			name: "data in a database",
 			args: "--data database",
-			want: `^VERDICT: No Redis: use optimistic locking, or the database's own lock\.`,
+			want: `VERDICT: No Redis: use optimistic locking, or the database's own lock\.`,
 		},
 		{
 			name: "no data at stake",
 			args: "--data no --go-on no --restarts-per-year 2",
-			want: `^VERDICT: One Redis\. .* by lease .* Set on the servers: .* -- \./job$`,
+			want: ` by lease .* VERDICT: One Redis\. .* Set on the servers: .* -- \./job$`,
 		},
 	}
 	for _, tt := range tests {

@@ -223,7 +223,7 @@ func TestGridSaysHowLongAnEmptyRestartStopsLocking(t *testing.T) {
 		return runner.WaitAfter(load).Wait
 	}
 
-	assert.Contains(t, Compute(n).Grid().Lines, []string{"one restarts empty", "waits 13 s", "waits 13 s", "available"})
+	assert.Contains(t, Compute(n).Availability().Lines, []string{"one restarts empty", "waits 13 s", "waits 13 s", "available"})
 	assert.InDelta(t, 13, waitOn(oneMaster).Seconds(), 1)
 	assert.Less(t, waitOn(threeMasters), time.Second)
 }

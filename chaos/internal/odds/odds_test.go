@@ -95,7 +95,7 @@ func TestComputeHandlesExtremeNumbers(t *testing.T) {
 
 				_, err := json.Marshal(table) // fails for NaN and infinity
 				assert.NoError(t, err)
-				text := fmt.Sprint(table.Advice(), table.Grid(), table.Grid().Notes, table.Details(), table.Leases())
+				text := fmt.Sprint(table.Advice(), table.Availability(), table.Grid(), table.Grid().Notes, table.Details(), table.Leases())
 				assert.NotRegexp(t, invalidNumber, text)
 			})
 		}

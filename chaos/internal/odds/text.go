@@ -73,24 +73,35 @@ func (n Numbers) afterRestart(r Row) string {
 	return "waits " + roughly((n.Restart + n.withoutVote()).Round(time.Second))
 }
 
-// Grid returns the summary table that accompanies the advice.
+// line returns a line of a grid, with a cell for each of the columns.
+func (n Numbers) line(label string, cell func(column) string) []string {
+	line := []string{label}
+	for _, c := range n.columns() {
+		line = append(line, cell(c))
+	}
+	return line
+}
+
+// Availability returns the table that says whether locking goes on during a fault.
+func (t Table) Availability() Grid {
+	n := t.Numbers
+	return Grid{Title: "Locking during a fault", Lines: [][]string{
+		n.line("fault", func(c column) string { return c.head }),
+		n.line("a server is down", func(c column) string { return n.whileDown(c.rows[0]) }),
+		n.line("one restarts empty", func(c column) string { return n.afterRestart(c.rows[0]) }),
+	}}
+}
+
+// Grid returns the table of double runs that accompanies the advice.
 func (t Table) Grid() Grid {
 	n := t.Numbers
 	g := Grid{Title: "Double runs per 100 faults"}
-	add := func(name string, cell func(column) string) {
-		line := []string{name}
-		for _, c := range n.columns() {
-			line = append(line, cell(c))
-		}
-		g.Lines = append(g.Lines, line)
-	}
+	add := func(name string, cell func(column) string) { g.Lines = append(g.Lines, n.line(name, cell)) }
 	addFaults := func(name string, faults ...Fault) {
 		add(name, func(c column) string { return n.per100(c.rows, faults...) })
 	}
 	add("fault", func(c column) string { return c.head })
-	add("a server is down", func(c column) string { return n.whileDown(c.rows[0]) })
-	add("one restarts empty", func(c column) string { return n.afterRestart(c.rows[0]) })
-	addFaults("one loses its locks¹", Restart, PowerLoss, ClockJump)
+	addFaults("a server loses its locks¹", Restart, PowerLoss, ClockJump)
 	addFaults("all lose their locks¹", RollingRestart, AllClocksJump)
 	addFaults("one is partitioned for "+Duration(n.Outage), Cut)
 	addFaults("a client pauses for "+Duration(n.Pause), Pause)

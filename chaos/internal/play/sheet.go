@@ -18,6 +18,7 @@ func Sheet(t odds.Table) string {
 	m.add(`<p class="n-verdict">%s</p><details><summary>Why, and how to set it up</summary>`, advice[0].Take)
 	m.advice(advice[1:])
 	if t.UsesRedis() {
+		m.table(t.Availability(), "")
 		m.table(t.Grid(), t.Settings())
 		m.table(t.Leases(), "")
 	}

@@ -13,21 +13,18 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/odds"
 )
 
-// TerminalOdds prints the verdict, the odds table, the answers to the questions, and the
-// recommended settings. Because the table scrolls the verdict off a small screen, the verdict is
-// repeated above the settings whenever the table is printed. If the advice is not to use Redis, the
-// table and the settings are omitted. r.Table must not be nil.
+// TerminalOdds prints the odds tables, the answers to the questions, the verdict and the recommended
+// settings. The verdict comes late, because the start scrolls off a small screen. If the advice is not
+// to use Redis, the tables and the settings are omitted. r.Table must not be nil.
 func (r Results) TerminalOdds(w io.Writer) (err error) {
 	r = r.escaped(oneLine)
 	advice := r.Table.Advice()
-	verdict := advice[0].Take
-	_, err = fmt.Fprintln(w, strings.Join(paragraph("VERDICT: "+verdict), "\n"))
-	var above, last []string
+	var above []string
+	last := append([]string{""}, paragraph("VERDICT: "+advice[0].Take)...)
 	if r.Table.UsesRedis() {
 		grid := r.Table.Grid()
 		grid.Notes = append(grid.Notes, r.Table.Settings())
-		err = errors.Join(err, TerminalGrid(w, grid), TerminalGrid(w, r.Table.Leases()))
-		last = append([]string{""}, paragraph("In short: "+verdict)...)
+		err = errors.Join(TerminalGrid(w, r.Table.Availability()), TerminalGrid(w, grid), TerminalGrid(w, r.Table.Leases()))
 	}
 	if pauses := r.measuredPauses(); pauses != "" {
 		above = append([]string{""}, wrap(pauses, screenWidth)...)

@@ -68,9 +68,9 @@ func advisedSettingsText(advice []odds.Advice) (text string) {
 	return text
 }
 
-// The start of a long output scrolls away, so the last screen must also show the verdict, followed by
+// The start of a long output scrolls away, so the last screen must show the verdict, followed by
 // the settings to copy.
-func TestTerminalOddsBeginsWithTheVerdictAndEndsWithItsSettings(t *testing.T) {
+func TestTerminalOddsEndsWithItsOnlyVerdictAndTheSettings(t *testing.T) {
 	for _, address := range tier.Sample(5, allAnswers()) {
 		t.Run(address, func(t *testing.T) {
 			n, err := odds.ParseAddress(address)
@@ -83,7 +83,7 @@ func TestTerminalOddsBeginsWithTheVerdictAndEndsWithItsSettings(t *testing.T) {
 			text := render(t, Results{Table: table}.TerminalOdds)
 
 			assertMaxWidth(t, text, 80)
-			assert.Regexp(t, "^VERDICT: "+regexp.QuoteMeta(verdict), english.Sentences(text))
+			assert.Equal(t, 1, strings.Count(english.Sentences(text), verdict), "verdicts in:\n%s", text)
 			screen := lastScreen(text)
 			assert.Contains(t, screen, verdict, "full output:\n%s", text)
 			assert.Regexp(t, regexp.QuoteMeta(settings)+"$", screen, "full output:\n%s", text)
