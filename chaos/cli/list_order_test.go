@@ -24,18 +24,31 @@ var firstScenarios = []string{
 	"flush-alone",
 }
 
-func TestListShowsTheMainScenariosFirst(t *testing.T) {
-	var printed strings.Builder
-	cmd := listCommand()
-	cmd.SetOut(&printed)
+func TestListBeginsWithWhereToStartAndNamesEveryItem(t *testing.T) {
+	const maxLines = 75
+	var list strings.Builder
 
-	require.NoError(t, cmd.RunE(cmd, nil))
+	printList(&list)
 
-	const scenarioRow = `(?m)^  (\S+)$` // an indented name on a line of its own
-	scenarioSection, _, _ := strings.Cut(printed.String(), "\nLocks\n")
-	names := namesIn(scenarioSection, scenarioRow)
-	require.Len(t, names, len(scenarios.WithRules()))
-	assert.Equal(t, firstScenarios, names[:len(firstScenarios)])
+	start, rest, _ := strings.Cut(list.String(), "\n\n")
+	assert.Equal(t, firstScenarios[:7], namesIn(start, `(?m)^  (\S+) `))
+	for _, it := range items() {
+		assert.Contains(t, namesIn(rest, `([\w-]+)`), it.name)
+	}
+	assert.LessOrEqual(t, strings.Count(list.String(), "\n"), maxLines)
+}
+
+func TestListDescribesEachItemOfAName(t *testing.T) {
+	var text strings.Builder
+
+	err := describe(&text, "failover")
+
+	require.NoError(t, err)
+	assertContainsAll(t, text.String(), "Scenarios: failover", "source: Redis documentation", "Faults in the simulation: failover")
+}
+
+func TestListRefusesAnUnknownName(t *testing.T) {
+	assertExit(t, failed, "list", "kleppmann")
 }
 
 func TestUnknownScenarioErrorListsTheMainScenariosFirst(t *testing.T) {
@@ -53,15 +66,4 @@ func TestListFitsTheWidthOfATerminal(t *testing.T) {
 	for line := range strings.SplitSeq(list.String(), "\n") {
 		assert.LessOrEqual(t, len(line), terminalColumns, line)
 	}
-}
-
-func TestListRepeatsTheReadmeScenariosLast(t *testing.T) {
-	const want = "gc-pause, delayed-write, pause-in-acquire, clock-jump, crash-no-persistence, " +
-		"failover-after-wrong-clock"
-	var list strings.Builder
-
-	printList(&list)
-
-	_, end, _ := strings.Cut(list.String(), "in the README's table:")
-	assert.Equal(t, want, strings.Join(strings.Fields(end), " "))
 }
