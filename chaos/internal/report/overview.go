@@ -28,7 +28,7 @@ type overviewTable struct {
 	// two cells: one Redis and Redlock.
 	Questions []overviewRow
 
-	// Remarks follow both tables in the HTML report, so that they push neither off a phone's screen.
+	// Remarks follow the advice in the HTML report, as do Restart and Tokens.
 	Remarks []string
 }
 

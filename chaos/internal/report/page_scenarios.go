@@ -108,17 +108,29 @@ func (p page) illustrate(r Results, ids ids) (all []scenarioView) {
 func (p page) figure(r Results, scenario string, s setup) figureView {
 	f := figureView{Title: s.title}
 	c := r.liveCell(scenario, r.sizedName(s.scheme), s.guard)
+	var events chaos.History
 	if c.impossible() { // the table shows the simulation's result instead, so the picture does too
-		var events chaos.History
 		c, events = c.simulated()
-		f.Cell, f.Timeline = c, newTimeline(events, c.Guard)
 		f.Title += " (simulated)"
-	} else if record := p.record(c.Key()); record != nil {
-		f.cellView, f.Record = *record, record.ID
+	} else if record := p.record(c.Key()); record != nil && record.Story != nil {
+		events, f.Record = record.Story.Events, record.ID
 	}
+	if c.Guard == chaos.NoGuard {
+		events = withoutTokens(events)
+	}
+	f.Cell, f.Timeline = c, newTimeline(events, c.Guard)
 	f.Result = c.figureResult()
 	f.Timeline.Rows = withoutSentences(f.Timeline.Rows)
 	return f
+}
+
+// withoutTokens returns a copy of h for a picture in which nothing checks a token.
+func withoutTokens(h chaos.History) chaos.History {
+	h = slices.Clone(h)
+	for i := range h {
+		h[i].Token, h[i].Stale = 0, false
+	}
+	return h
 }
 
 // withoutSentences returns a copy of rows that has only the drawing. An event that draws nothing
