@@ -8,7 +8,7 @@
 //   - A [Guard] is the check made by the protected resource. [NoGuard] accepts every write, and
 //     [GuardReadsWrites] refuses a stale fencing token.
 //   - A [Scenario] is a script of client steps and faults. Package scenarios provides Kleppmann's
-//     and many others, and the example below defines its own.
+//     and many others, and the example below defines its own. Scenarios are written in a checkout.
 //
 // sim.Play runs a scenario in virtual time, with the same result on any machine. live.Play runs the
 // same script on real servers, with one process per client. Both use the unmodified client.

@@ -13,6 +13,9 @@ import (
 // This example runs Kleppmann's pause against Redlock on five simulated masters. Each client
 // increments a counter. Without fencing, the paused client overwrites the other's update. With
 // fencing, its write is refused.
+//
+// Scenarios are written in a checkout of this repository. The packages that run them are internal, so
+// this example does not compile elsewhere.
 func Example() {
 	pause := chaos.Scenario{TTL: 10 * time.Second, Play: func(s *chaos.Script) {
 		one, two := s.Client(1), s.Client(2)

@@ -274,8 +274,8 @@ func questions() []question {
 			ID:      "K6",
 			Section: fencing,
 			Says:    "Redlock has no fencing token, and it probably takes a consensus system to create one.",
-			Finding: "Redlock as published has no such token, but this project's client generates one without consensus. Its bare tokens failed after a wrong clock " +
-				"and data loss. " + holdersFinding + "With six masters, bare tokens survived those faults too. A token from INCR on one Redis " +
+			Finding: "Redlock as published has no such token, but this project's client generates one without consensus. Sent bare, without the holder's ID, its tokens failed " +
+				"after a wrong clock and data loss. " + holdersFinding + "With six masters, bare tokens survived those faults too. A token from INCR on one Redis " +
 				"repeated after data loss alone.",
 			Trials: []trial{
 				trialOf(inFavor, "sim client-pause redlock-published reads+writes breaks", "A paused holder, with a lock that has no token"),

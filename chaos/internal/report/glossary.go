@@ -26,7 +26,7 @@ const (
 
 // guardAbout maps each guard to its description.
 var guardAbout = map[chaos.Guard]string{
-	chaos.NoGuard:          "the resource checks nothing",
+	chaos.NoGuard:          "the resource checks nothing, and relies on the lock alone",
 	chaos.GuardWrites:      "the resource refuses a write if it has seen a write with a larger token",
 	chaos.GuardReadsWrites: "the resource refuses a read or write if it has seen a larger token, or the same token from another holder",
 	chaos.GuardCAS:         "the resource refuses a write that is based on an old version, and ignores tokens",

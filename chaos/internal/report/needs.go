@@ -104,7 +104,7 @@ type term struct{ text, meaning, words, tone string }
 const dash = "–"
 
 var terms = legend{
-	{holdsAlone, "the lock was enough", "passed without a guard", "good"},
+	{holdsAlone, "the lock alone (no-guard) was enough", "passed without a guard", "good"},
 	{"writes", "a token check on each write", "broke; passed with fenced writes", "odd"},
 	{"reads+writes", "a token check on each read and write", "broke; passed with fenced reads and writes", "odd"},
 	{"cas", "a check that the data is unchanged since the client read it (compare-and-set, without a token)", "broke; passed with optimistic locking", "odd"},

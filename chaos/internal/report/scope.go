@@ -40,6 +40,9 @@ func (r Results) scope() []string {
 			untried = append(untried, string(guard))
 		}
 	}
+	if i := slices.Index(guards, string(chaos.NoGuard)); i >= 0 {
+		guards[i] += " (the lock alone)"
+	}
 	list := func(title string, names []string) string {
 		const maxNames = 6
 		if len(names) > maxNames {

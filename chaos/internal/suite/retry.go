@@ -23,7 +23,11 @@ import (
 // The retries are limited, so the result may still be inconclusive. Before retrying after a machine
 // stall it calls makeRoom, which waits until fewer runs are active.
 func (sel selection) runUntilConclusive(ctx context.Context, w io.Writer, r live.Run, position string, makeRoom func()) (runResult, error) {
-	fmt.Fprintf(w, "\n[%s] scenario %s, lock %s, %s\n", position, nameOf(r), r.Scheme.Name, r.Guard.Label())
+	guard := r.Guard.Label()
+	if r.Guard == chaos.NoGuard {
+		guard = "the lock alone (no-guard)"
+	}
+	fmt.Fprintf(w, "\n[%s] scenario %s, lock %s, %s\n", position, nameOf(r), r.Scheme.Name, guard)
 	fmt.Fprintf(w, "  %s\n  source: %s\n", r.Scenario.About, r.Scenario.Source)
 	if note := sim.TokenlessNote(r.Scheme.Name, r.Guard); note != "" {
 		fmt.Fprintf(w, "  %s\n", note)
