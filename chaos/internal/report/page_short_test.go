@@ -110,3 +110,25 @@ func TestShortPageNamesTheCommandsForWhatItLacks(t *testing.T) {
 	hints, _, _ = strings.Cut(hints, "</section>")
 	assert.Equal(t, []string{"make chaos ALL=1", "make play", "make odds"}, captures(`<code>(.*?)</code>`, hints))
 }
+
+func TestShortPagePutsASurpriseFirstAndTheAdviceBeforeTheCaveats(t *testing.T) {
+	r, stories := shortRun()
+	r = withFlippedCell(r, slices.Index(r.Cells, r.liveCell("flush", fiveMasters, chaos.NoGuard)))
+	want := []string{"Not as expected", "Is an update lost?", adviceTitle, "Fencing also holds"}
+
+	body := pageBody(t, r, stories)
+
+	found := captures(`>(Not as expected|Is an update lost\?|Which should you use\?|Fencing also holds)`, body)
+	assert.Equal(t, want, found)
+}
+
+func TestShortPageDrawsTokensOnlyWithFencing(t *testing.T) {
+	r, stories := shortRun()
+
+	figures := captures(`(?s)<figure>(.*?)</figure>`, pageBody(t, r, stories))
+
+	require.NotEmpty(t, figures)
+	for _, figure := range figures {
+		assertContainsIff(t, strings.Contains(figure, "with fencing"), figure, "token")
+	}
+}
