@@ -51,11 +51,10 @@ func (s *Script) watchingKey(name string, e *Event, what string, act func(Backen
 	})
 }
 
-// losingKey is like watchingKey, but fails unless the fault removes the lock's key. A lock program's
-// counter can pass for that key, so there it is enough that no lease remains.
+// losingKey is like watchingKey, but fails unless the fault removes the lock's key.
 func (s *Script) losingKey(name string, e *Event, what string, act func(BackendMaster) (proof string, err error)) {
 	s.watchingKey(name, e, what, act)
-	s.Require(e.KeyLost || s.program && !s.mayStoreLease(name), "master "+name+" did not lose the lock's key")
+	s.Require(e.KeyLost || s.program && s.lacksProgramsLease(name), "master "+name+" did not lose the lock's key")
 }
 
 // fault injects or clears a client fault.

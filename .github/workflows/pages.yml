@@ -25,7 +25,7 @@ jobs:
       - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends redis-server postgresql default-jre-headless libzookeeper-java
       # NODES=process fails without redis-server instead of falling back to embedded masters.
       # The comparison runs first because the claims about etcd and ZooKeeper depend on it.
-      - run: make chaos NODES=process PEERS=all
+      - run: make chaos NODES=process PEERS=all ALL=1
       - run: make chaos NODES=process ALL=1
       - name: Require complete runs on real servers, and their playgrounds
         run: |

@@ -85,7 +85,7 @@ func verdictOn(lock string, cells []report.Cell, stopped bool) string {
 		switch {
 		case c.Verdict == chaos.Breaks && !c.AsExpected():
 			broken = append(broken, c.Fault)
-		case c.Missed() || !c.AsExpected():
+		case c.Missed():
 			undecided = append(undecided, c.Fault)
 		case c.Expected == chaos.Holds:
 			held = append(held, c.Fault)

@@ -85,9 +85,9 @@ func (b *backend) Wait(d time.Duration) error { return await.Sleep(b.ctx, d) }
 
 func (b *backend) Client(number int) (chaos.BackendClient, error) {
 	c, err := b.startClient(number, agent.Config{})
-	if errors.Is(err, chaos.ErrNoReply) {
-		// The program started in time for its probe, so it has not failed, and a retry waits longer.
-		return nil, fmt.Errorf("client %d's lock program was too slow to start: %w", number, chaos.ErrNoReply)
+	if errors.Is(err, chaos.ErrNoReply) && b.run.doublings == 0 {
+		// The program started in time for its probe. This error is not final, so a retry waits longer.
+		return nil, fmt.Errorf("client %d's lock program was too slow to start", number)
 	}
 	return c, err
 }

@@ -19,6 +19,7 @@ var clockJumpAlone = chaos.Scenario{
 		acquireEverywhere(s, one)
 		one.Read()
 		s.StepClock("A", 2*s.TTL)
+		one.RequireLease()
 		two.TryAcquireFor(s.TTL / 4)
 		workConcurrently(one, two)
 	},
@@ -39,6 +40,7 @@ var clockJump = chaos.Scenario{
 		one.Acquire()
 		one.Read()
 		s.StepClock(shared, 2*s.TTL)
+		one.RequireLease()
 		two.TryAcquireFor(s.TTL / 4)
 		workConcurrently(one, two)
 	},

@@ -27,6 +27,7 @@ func loseOneOfAllKeys(s *chaos.Script, fault func(master string), timeout time.D
 	acquireEverywhere(s, one)
 	one.Read()
 	fault("A")
+	one.RequireLease()
 	two.TryAcquireFor(timeout)
 	workConcurrently(one, two)
 }
@@ -61,6 +62,7 @@ func loseSharedKey(s *chaos.Script, fault func(master string), timeout time.Dura
 	one.Acquire()
 	one.Read()
 	fault(shared)
+	one.RequireLease()
 	two.TryAcquireFor(timeout)
 	workConcurrently(one, two)
 }
@@ -421,6 +423,7 @@ var serverDies = chaos.Scenario{
 		one.Read()
 		die("A")
 		two.TryAcquire()
+		one.RequireLease()
 		workConcurrently(one, two)
 		if !two.Granted() && len(s.Minority()) > 0 {
 			work(two) // on the masters that are left

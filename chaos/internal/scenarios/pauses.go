@@ -85,7 +85,7 @@ var suspend = chaos.Scenario{
 		one, two := s.Client(1), s.Client(2)
 		one.Acquire()
 		one.Read()
-		one.RequireLease()
+		s.Require(s.Now() < one.Until()-s.TTL/2, "client 1 has used up half of its lease")
 		one.Suspend(2 * s.TTL)
 		one.LeaveWhenLost(s.TTL / 4) // a lock that ignored the suspend has most of its lease left
 		work(two)

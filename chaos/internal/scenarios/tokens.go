@@ -108,7 +108,7 @@ var sameLockTwoGrants = chaos.Scenario{
 
 		// Client 2 gets the same token from the master that only it reaches.
 		two.Partition(append([]string{onlyOne}, minority[1:]...)...)
-		two.Acquire()
+		acquireNextToken(s, two)
 		two.Read()
 		one.Continue()
 		// Client 1 cannot see client 2's quorum, so it retries for a while. If client 2's lease

@@ -18,6 +18,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/internal/check"
+	"github.com/quorumlock/quorumlock/chaos/internal/external"
 	"github.com/quorumlock/quorumlock/chaos/internal/live"
 	"github.com/quorumlock/quorumlock/chaos/internal/live/cluster"
 	"github.com/quorumlock/quorumlock/chaos/internal/report"
@@ -266,6 +267,8 @@ func (sel selection) expected(r live.Run, err error) chaos.Outcome {
 		return chaos.Holds
 	case errors.Is(err, live.ErrBusy):
 		// A stall is never expected, even of a lock program, so keep the scenario's expectation.
+	case errors.Is(err, external.ErrProgram) && r.Guard != chaos.NoGuard:
+		// No guard makes a scenario impossible, so the run has only missed its verdict.
 	case errors.Is(err, masters.ErrKind), r.Scheme.Program != "" && err != nil:
 		return chaos.Inconclusive
 	}
