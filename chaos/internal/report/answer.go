@@ -25,7 +25,8 @@ func (r Results) conclusion() string {
 		benefit = "neither stops the locking nor gives two holders"
 	}
 	return english.Sentences(
-		textIf(r.fencingHelps(), "A lock alone can lose updates"+where+". Fencing stops that."),
+		textIf(r.lockAloneFails(), "A lock alone can lose updates"+where+"."),
+		textIf(r.fencingAlwaysHelps(), "Fencing stops that."),
 		textIf(r.onlyRedlockStaysAvailable(), "With Redlock, one server's death "+benefit+"."),
 	)
 }
@@ -58,7 +59,7 @@ func (r Results) recommendations() (all []recommendation) {
 			Case: canWait,
 			Advice: "one Redis is enough, including a managed one. " +
 				"But a failover can give two holders, whether the master has died or is only partitioned.",
-			brief: canWait + " one Redis is enough. But a failover can give two holders.",
+			brief: canWait + " one Redis is enough. But any failover can give two holders.",
 		})
 	}
 	if r.onlyRedlockStaysAvailable() {
@@ -66,8 +67,10 @@ func (r Results) recommendations() (all []recommendation) {
 			textIf(r.onlyRedlockSurvivesADeath(), " or give two holders") + ","
 		all = append(all, recommendation{
 			Case: mustContinue,
-			Advice: "use Redlock, without replicas. Three masters tolerate one server down, and five tolerate two. " +
-				"A partition alone cannot give two holders either.",
+			Advice: english.Sentences("use Redlock, without replicas.",
+				textIf(r.liveCell(minorityDown, r.sizedName(fiveMasters), chaos.NoGuard).held(),
+					"Three masters tolerate one server down, and five tolerate two."),
+				"A partition alone then cannot give quorumlock two holders."),
 			brief: mustContinue + " use Redlock.",
 		})
 	}
@@ -120,6 +123,11 @@ func (r Results) lockAloneFails() bool { return r.always(Cell.corrupted, chaos.N
 
 func (r Results) fencingHelps() bool {
 	return r.lockAloneFails() && r.always(Cell.held, chaos.GuardReadsWrites, "gc-pause")
+}
+
+// fencingAlwaysHelps reports whether no run with this project's tokens contradicts fencingHelps.
+func (r Results) fencingAlwaysHelps() bool {
+	return r.fencingHelps() && len(r.unexpectedCorruption()) == 0 && r.tokenNote() != sameTokenAccepted
 }
 
 func (r Results) onlyRedlockStaysAvailable() bool {

@@ -27,6 +27,7 @@ var fixes = map[string]string{
 	"commit-before-release": fixSet,
 
 	"server-down":          fixMajority,
+	"server-dies":          fixMajority,
 	"minority-down":        fixMajority,
 	"majority-down":        fixMajority,
 	"majority-hangs":       fixMajority,

@@ -60,7 +60,7 @@ func (r Results) overviewMarkdown() string {
 		table = append(table, row.texts())
 	}
 	var d document
-	d.paragraphs(bold(r.conclusion()), english.Sentences(fencingNote.markdown, tableAbout), asteriskEscaper.Replace(markdown(table)))
+	d.paragraphs(bold(r.conclusion()), english.Sentences(fencingNote.markdown, t.About), asteriskEscaper.Replace(markdown(table)))
 	for _, note := range t.Notes {
 		d.paragraphs(cmp.Or(note.markdown, asteriskEscaper.Replace(note.Text)))
 	}

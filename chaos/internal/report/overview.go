@@ -15,6 +15,7 @@ import (
 
 // An overviewTable is the table defined by package overview, filled in with the results of a run.
 type overviewTable struct {
+	About   string // what a reader must know first
 	Title   string // heading of the first column
 	Where   string // which client and servers were tested
 	Masters int    // number of masters in the Redlock columns
@@ -83,6 +84,7 @@ const broke, noResult = "BROKE", "no result"
 func (r Results) overview() overviewTable {
 	redlock, _ := schemes.ByName(r.sizedName(fiveMasters))
 	t := overviewTable{
+		About:   tableAbout(r.ran(overview.ServerDies) && redlock.Masters > 1),
 		Title:   "Is an update lost?",
 		Masters: redlock.Masters,
 		Columns: overview.Columns(),
@@ -108,7 +110,7 @@ func (r Results) overview() overviewTable {
 	if r.delayHelps() {
 		t.Restart = r.restartNote()
 	}
-	if r.cellOrSimulated(overview.EmptyRestart, plainLock, chaos.GuardReadsWrites).corrupted() {
+	if r.fencingAlwaysHelps() && r.cellOrSimulated(overview.EmptyRestart, plainLock, chaos.GuardReadsWrites).corrupted() {
 		t.Notes = append(t.Notes, plainCounterNote)
 	}
 	t.Where = fmt.Sprintf("quorumlock on 1 or %d %s", redlock.Masters, servers)
@@ -132,7 +134,7 @@ func (t *overviewTable) addQuestion(r Results, row overview.Row) {
 	var cells []overviewCell
 	for _, column := range t.QuestionColumns() {
 		fenced := r.liveCell(row.Scenario, column.Scheme, chaos.GuardReadsWrites)
-		if fenced.decided() && !fenced.AsExpected() {
+		if !fenced.AsExpected() {
 			column.Guard = fenced.Guard
 		}
 		cells = append(cells, t.newCell(r, row, column))
@@ -156,17 +158,19 @@ func (t *overviewTable) newCell(r Results, row overview.Row, column overview.Col
 		t.Notes = appendUnique(t.Notes, note)
 	}
 	lostOnBareMajority := row.OneServer && c.broke() && c.hasSpareMaster()
+	lostToNewClient := row.Scenario == overview.EmptyRestart && c.corrupted() && !c.hasSpareMaster() &&
+		!r.liveCell(row.Scenario, fiveMasters, chaos.NoGuard).predatesDelay()
 	yesHasException := isHeldOnAll(row.Scenario) && c.held() && c.quorumsMayShareOneMaster()
 	switch {
 	case yesHasException:
 		redlock, _ := schemes.ByName(c.Scheme)
 		cell.Text += fmt.Sprintf(", if %d of %d have it", redlock.Quorum()+1, redlock.Masters)
-	case row.Scenario == overview.EmptyRestart && c.Scheme == oneMaster && c.corrupted() && r.delayHelps():
+	case lostToNewClient:
 		annotate(newClientMark, r.newClientNote())
 	case lostOnBareMajority:
 		annotate(bareMajorityMark, bareMajorityNote(c.Scheme))
 	}
-	if c.decided() && !c.AsExpected() {
+	if !c.AsExpected() {
 		annotate(unexpectedMark, unexpectedNote)
 	}
 	if c.World == Sim {
@@ -179,7 +183,7 @@ func (t *overviewTable) newCell(r Results, row overview.Row, column overview.Col
 
 // cellOrSimulated returns the cell to display in the overview table. If the masters could not run
 // the scenario, it is simulated instead, because otherwise most laptop users would never see a
-// repeated token.
+// clock jump or a failover.
 func (r Results) cellOrSimulated(scenario, scheme string, guard chaos.Guard) Cell {
 	c := r.liveCell(scenario, scheme, guard)
 	if !c.impossible() {

@@ -24,9 +24,12 @@ var noteMarkup = regexp.MustCompile("\\[(.*?)\\]\\(.*?\\)|[*`]")
 
 func withoutMarkup(markdown string) string { return noteMarkup.ReplaceAllString(markdown, "$1") }
 
-// tableAbout precedes the table.
-const tableAbout = "The first five rows are Kleppmann's. In the last, one Redis fails over to its replica. " +
-	"LOST is an overwritten update. A safe run had none, but is no proof."
+// tableAbout returns the sentences that precede the table.
+func tableAbout(comparesDeaths bool) string {
+	return english.Sentences("The first five rows are Kleppmann's.",
+		textIf(comparesDeaths, "In the last, one Redis fails over to its replica, and Redlock has none."),
+		"LOST is an overwritten update; safe is no proof.")
+}
 
 // throughputNote follows the second table in Markdown.
 const throughputNote = "[speed.md](docs/results/speed.md#results) has the throughput of both."
@@ -151,8 +154,8 @@ func (r Results) publishedBreaksAtRestart() bool {
 // newClientNote explains the mark at one Redis's empty restart, and why Redlock is safe beside it.
 func (r Results) newClientNote() footnote {
 	return footnote{Text: english.Sentences(newClientMark,
-		"Only for a client that connects after the restart. Others give that server no vote for one lease.",
-		textIf(r.publishedBreaksAtRestart(), "Redlock as published lacks that rule, and is LOST here."))}
+		"Only for a client that connects after the restart. If quorumlock notices it, that server has no vote for one lease.",
+		textIf(r.publishedBreaksAtRestart(), "Redlock as published is LOST in this row."))}
 }
 
 // restartNote explains the row in which a server restarts empty.

@@ -194,6 +194,7 @@ func TestOverviewShowsTheRowThatStoredResultsMeasured(t *testing.T) {
 	assert.Contains(t, text, "one server's death does not stop the locking.")
 	assert.Contains(t, text, "WHERE version", "the advice on optimistic locking must stay")
 	assert.NotContains(t, text, "a server dies")
+	assert.NotContains(t, text, "Redlock has none")
 }
 
 func TestOverviewIgnoresRunsThatItsCellsDoNotNeed(t *testing.T) {

@@ -141,7 +141,7 @@ func newPage(r Results, stories []Story) page {
 const overviewAbout = "Kleppmann's scenarios, run on one Redis and on Redlock, with and without fencing tokens."
 
 // TableAbout returns the definitions that precede the overview table.
-func (page) TableAbout() string { return english.Sentences(fencingNote.Text, tableAbout) }
+func (p page) TableAbout() string { return english.Sentences(fencingNote.Text, p.Overview.About) }
 
 // AdviceTitle returns the heading above the recommendations.
 func (page) AdviceTitle() string { return adviceTitle }

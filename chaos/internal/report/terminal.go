@@ -90,7 +90,7 @@ func (t overviewTable) lines() []string {
 		return fmt.Sprintf("%-*s %-*s %-*s %-*s %s", labelWidth, s[0], oneWidth, s[1], fiveWidth, s[2], oneWidth, s[3], s[4])
 	}
 	head := fmt.Sprintf("%-*s %-*s %s", labelWidth, t.Title, oneWidth+1+fiveWidth, t.Columns[0].Check(), t.Columns[2].Check())
-	lines := paragraph(english.Sentences(fencingNote.Text, tableAbout))
+	lines := paragraph(english.Sentences(fencingNote.Text, t.About))
 	lines = append(lines, "", head, line(servers))
 	for _, row := range t.Rows {
 		lines = append(lines, line(row.texts()))

@@ -173,12 +173,13 @@ func madeUpSearch(faultCount int) (cells []report.Cell, stories []report.Story) 
 	return cells, stories
 }
 
-// Overview simulates the scenarios of the table and its exceptions, as a complete run.
+// Overview simulates the scenarios of the table and the text around it, as a complete run.
 func Overview() report.Results {
 	r, _ := Smallest()
 	r.Cells = nil
 	for _, scenario := range scenarios.All() {
-		if !overview.Has(scenario.Name, fiveMasters, chaos.NoGuard) && scenario.Name != "failover-after-wrong-clock" {
+		isCited := scenario.Name == "minority-down" || scenario.Name == "failover-after-wrong-clock"
+		if !overview.Has(scenario.Name, fiveMasters, chaos.NoGuard) && !isCited {
 			continue
 		}
 		for _, name := range []string{plainLock, "redlock-published", oneMaster, fiveMasters} {
