@@ -180,7 +180,7 @@ func TestConcludeGivesACommandThatShowsTheEventsOfARow(t *testing.T) {
 	events, err := exec.CommandContext(testenv.Bounded(t), "/bin/sh", "-c", command).CombinedOutput()
 
 	require.NoError(t, err, "output:\n%s", events)
-	assertContainsAll(t, string(events), "[1/1] scenario pause-in-acquire, lock redlock, no guard", "resumes (SIGCONT)")
+	assertContainsAll(t, string(events), "[1/1] scenario pause-in-acquire, lock redlock, the lock alone (no-guard)", "resumes (SIGCONT)")
 }
 
 func TestConcludeKeepsTheLogsOfUnexpectedResultsAcrossRuns(t *testing.T) {

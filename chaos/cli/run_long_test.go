@@ -17,7 +17,7 @@ func TestRunShowsTheBreakFirst(t *testing.T) {
 	printed, _ := mustRunSuite(t, runFlags{nodes: "embedded", out: t.TempDir(), Options: options})
 
 	assertContainsAll(t, printed,
-		"[1/15] scenario gc-pause, lock redlock, no guard", "[2/15] scenario gc-pause, lock redlock, guard writes")
+		"[1/15] scenario gc-pause, lock redlock, the lock alone (no-guard)", "[2/15] scenario gc-pause, lock redlock, guard writes")
 }
 
 // Each lock is unusual but correct, and runs a scenario that could mistake it for a buggy one.

@@ -140,7 +140,7 @@ func TestJudgeClaimsNothingAboutHoldersForStoredResultsWithoutThem(t *testing.T)
 
 	assert.Contains(t, current.Finding, holdersFinding)
 	assert.Equal(t, partly, k6.Ruling)
-	assert.Contains(t, k6.Finding, "Its bare tokens failed")
+	assert.Contains(t, k6.Finding, "its tokens failed")
 	assert.NotContains(t, k6.Finding, holdersFinding)
 }
 

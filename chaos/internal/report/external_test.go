@@ -135,7 +135,7 @@ func TestWorstListsScenariosInWhichNoGuardHelps(t *testing.T) {
 	broke, check := r.grid(Live).worst("mine")
 
 	assert.Equal(t, "3 of 3", broke.String())
-	assert.Equal(t, "cas; no tested guard prevented it in ghost-lock; guards not tried in cas-token", check)
+	assert.Equal(t, "cas; no tested guard prevented it in ghost-lock; no result with a guard in cas-token", check)
 }
 
 // If a user's lock fails a scenario that a correct lock passes, the report must suggest a fix.

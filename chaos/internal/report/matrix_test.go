@@ -18,7 +18,7 @@ func TestCellNamesItsMostSeriousFinding(t *testing.T) {
 	}{
 		{
 			cell:    Cell{Verdict: chaos.Inconclusive, Expected: chaos.Holds, Why: "a stall", Overlaps: 1},
-			symptom: "the run did not reach the state under test", summary: "inconclusive EXPECTED holds",
+			symptom: "the run did not reach the state under test", summary: "inconclusive",
 		},
 		{
 			cell:    Cell{Verdict: chaos.Inconclusive, Expected: chaos.Inconclusive, Why: "an error", Runs: 5},

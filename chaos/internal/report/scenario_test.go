@@ -30,7 +30,7 @@ func TestTerminalSummarizesASingleScenarioByGuard(t *testing.T) {
 		- With fencing of writes only, redlock stayed safe. Not tried with redlock-six.
 		- Not tried: fencing of reads and writes, optimistic locking.
 		In gc-pause/file:
-		- With fencing of writes only, redlock had an inconclusive run (NOT as expected).
+		- With fencing of writes only, redlock had an inconclusive run.
 		- Not tried: the lock alone, fencing of reads and writes, optimistic locking.
 		Fencing only the writes is not enough in general: see the scenario`, oldHolderFirst+".")
 	ending := got[max(0, len(got)-len(want)):]

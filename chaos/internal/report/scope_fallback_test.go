@@ -31,7 +31,7 @@ func TestTerminalNamesEveryScenarioThatDidNotRunOnRedis(t *testing.T) {
 		switch c := &r.Cells[i]; c.Fault {
 		case "clock-jump":
 			c.Nodes = embeddedKind
-		case "failover-after-wrong-clock":
+		case "server-dies":
 			c.Nodes, c.Why = embeddedKind, "they have no replicas"
 			c.Verdict, c.Expected = chaos.Inconclusive, chaos.Inconclusive
 		}
@@ -41,7 +41,7 @@ func TestTerminalNamesEveryScenarioThatDidNotRunOnRedis(t *testing.T) {
 
 	aboveTable, _, _ := strings.Cut(text, r.overview().Title)
 	assert.Contains(t, aboveTable, "could not run clock-jump")
-	assertContainsAll(t, text, "clock jumps (miniredis) LOST", "then a failover (simulated) LOST")
+	assertContainsAll(t, text, "clock jumps (miniredis) LOST", "a server dies (simulated) LOST")
 }
 
 func TestTerminalCallsAnImpossibleScenarioNotPossibleWithEveryGuard(t *testing.T) {

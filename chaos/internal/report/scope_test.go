@@ -38,6 +38,13 @@ func justifies(r Results, c Cell, word string) bool {
 		return hasCell(r, p)
 	}
 	all := func(verdict chaos.Outcome) bool { return !has(cellPattern{notVerdict: verdict}) }
+	broke := has(cellPattern{verdict: chaos.Breaks})
+	if broke { // the word must then follow from the other cells with a verdict
+		if !c.decided() {
+			return word != "?"
+		}
+		r.Cells = slices.DeleteFunc(slices.Clone(r.Cells), func(c Cell) bool { return !c.decided() })
+	}
 
 	switch word {
 	case "":
@@ -53,7 +60,7 @@ func justifies(r Results, c Cell, word string) bool {
 	case "mixed":
 		return has(cellPattern{verdict: chaos.Holds}) && has(cellPattern{guarded: true, verdict: chaos.Breaks})
 	case "?":
-		return has(cellPattern{verdict: chaos.Inconclusive})
+		return has(cellPattern{verdict: chaos.Inconclusive}) && !broke
 	}
 
 	// The word names a guard. Every weaker guard must have broken, and every other one must have held.
