@@ -58,7 +58,7 @@ func (r Results) recommendations() (all []recommendation) {
 		all = append(all, recommendation{
 			Case: canWait,
 			Advice: "one Redis is enough, including a managed one. " +
-				"But a failover can give two holders, whether the master has died or is only partitioned.",
+				"But a failover can give two holders, even after a mere partition.",
 			brief: canWait + " one Redis is enough. But any failover can give two holders.",
 		})
 	}
@@ -70,7 +70,7 @@ func (r Results) recommendations() (all []recommendation) {
 			Advice: english.Sentences("use Redlock, without replicas.",
 				textIf(r.liveCell(minorityDown, r.sizedName(fiveMasters), chaos.NoGuard).held(),
 					"Three masters tolerate one server down, and five tolerate two."),
-				"A partition alone then cannot give quorumlock two holders."),
+				"A partition alone then gives no second holder."),
 			brief: mustContinue + " use Redlock.",
 		})
 	}

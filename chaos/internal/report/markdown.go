@@ -61,10 +61,11 @@ func (r Results) overviewMarkdown() string {
 	}
 	var d document
 	d.paragraphs(bold(r.conclusion()), english.Sentences(fencingNote.markdown, t.About), asteriskEscaper.Replace(markdown(table)))
+	var notes []string
 	for _, note := range t.Notes {
-		d.paragraphs(cmp.Or(note.markdown, asteriskEscaper.Replace(note.Text)))
+		notes = append(notes, cmp.Or(note.markdown, asteriskEscaper.Replace(note.Text)))
 	}
-	d.paragraphs(markdown(t.questionTexts()), english.Sentences(exceptionsLink, throughputNote))
+	d.paragraphs(strings.Join(notes, "\n\n")+" "+seeAlso, markdown(t.questionTexts()))
 	var advice []string
 	for _, a := range r.recommendations() {
 		advice = append(advice, english.Sentences(bold(a.Case), a.Advice))
@@ -73,7 +74,7 @@ func (r Results) overviewMarkdown() string {
 	return strings.TrimSuffix(d.String(), "\n")
 }
 
-const exceptionsLink = "See also [the exceptions](RESULTS.md#exceptions)."
+const seeAlso = "See also [the exceptions](RESULTS.md#exceptions) and [the throughput](docs/results/speed.md#results)."
 
 // addExceptions adds what the overview table leaves out. It is not part of overviewMarkdown, so that it
 // stays out of the README.

@@ -31,9 +31,6 @@ func tableAbout(comparesDeaths bool) string {
 		"LOST is an overwritten update; safe is no proof.")
 }
 
-// throughputNote follows the second table in Markdown.
-const throughputNote = "[speed.md](docs/results/speed.md#results) has the throughput of both."
-
 // addedToken is in Markdown, and also appears in the HTML report.
 const addedToken = "The published Redlock algorithm has no token, so quorumlock " +
 	"[adds one](docs/design/proofs/tokens.md#the-idea), which a majority of the masters record with the lock."
