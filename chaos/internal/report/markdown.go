@@ -74,7 +74,7 @@ func (r Results) overviewMarkdown() string {
 	return strings.TrimSuffix(d.String(), "\n")
 }
 
-const seeAlso = "See also [the exceptions](RESULTS.md#exceptions) and [the throughput](docs/results/speed.md#results)."
+const seeAlso = "See [the exceptions](RESULTS.md#exceptions) and [the throughput](docs/results/speed.md#results)."
 
 // addExceptions adds what the overview table leaves out. It is not part of overviewMarkdown, so that it
 // stays out of the README.

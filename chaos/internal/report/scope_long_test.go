@@ -15,7 +15,7 @@ import (
 func TestOutputsClaimOnlyWhatRan(t *testing.T) {
 	// A report may use one of these phrases only if the run has a cell for each of its patterns.
 	evidenceByPhrase := map[string][]cellPattern{
-		"the lock was enough": {
+		"the lock alone (no-guard) was enough": {
 			{guard: chaos.NoGuard, verdict: chaos.Holds},
 		},
 		"passed without a guard": {
