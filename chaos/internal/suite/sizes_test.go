@@ -51,7 +51,7 @@ func TestCellsFitAnyNumberOfExistingMasters(t *testing.T) {
 // number of masters. It must not excuse a break that five masters do not have.
 func assertExpectsNoNewBreak(t *testing.T, run live.Run, given int) {
 	t.Helper()
-	loseOneKey := []string{"failover", "clock-jump-alone", "crash-alone", "flush-alone", "crash-no-persistence"}
+	loseOneKey := []string{"failover", "server-dies", "clock-jump-alone", "crash-alone", "flush-alone", "crash-no-persistence"}
 	if given == 1 && slices.Contains(loseOneKey, run.Scenario.Name) {
 		return // no lock survives the loss of its only key
 	}

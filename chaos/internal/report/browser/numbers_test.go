@@ -39,7 +39,7 @@ func TestPageAnswersAsTheReaderTypes(t *testing.T) {
 	p.click("#n-sheet summary")
 
 	p.enter("lease", "7s")
-	p.awaitVisible(".n-table", "The lease is 7 s") // the sheet stays open
+	p.awaitVisible("#n-sheet", "The lease is 7 s") // the sheet stays open
 	assert.Regexp(t, `^#numbers=.*,lease=7s,`, p.value("location.hash"))
 
 	// The playground above the form still works.
