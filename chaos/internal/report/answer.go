@@ -70,7 +70,7 @@ func (r Results) recommendations() (all []recommendation) {
 			Advice: english.Sentences("use Redlock, without replicas.",
 				textIf(r.liveCell(minorityDown, r.sizedName(fiveMasters), chaos.NoGuard).held(),
 					"Three masters tolerate one server down, and five tolerate two."),
-				"A partition alone then gives no second holder."),
+				"A partition then gives no second holder."),
 			brief: mustContinue + " use Redlock.",
 		})
 	}

@@ -164,7 +164,7 @@ func (t *overviewTable) newCell(r Results, row overview.Row, column overview.Col
 	switch {
 	case yesHasException:
 		redlock, _ := schemes.ByName(c.Scheme)
-		cell.Text += fmt.Sprintf(", if %d of %d have it", redlock.Quorum()+1, redlock.Masters)
+		cell.Text += fmt.Sprintf(", if held on %d of %d", redlock.Quorum()+1, redlock.Masters)
 	case lostToNewClient:
 		annotate(newClientMark, r.newClientNote())
 	case lostOnBareMajority:

@@ -27,8 +27,8 @@ func withoutMarkup(markdown string) string { return noteMarkup.ReplaceAllString(
 // tableAbout returns the sentences that precede the table.
 func tableAbout(comparesDeaths bool) string {
 	return english.Sentences("The first five rows are Kleppmann's.",
-		textIf(comparesDeaths, "In the last, one Redis fails over to its replica, and Redlock has none."),
-		"LOST is an overwritten update; safe is no proof.")
+		textIf(comparesDeaths, "In the last, one Redis fails over, and Redlock has no replicas."),
+		"LOST is an overwritten update; safe means none seen.")
 }
 
 // addedToken is in Markdown, and also appears in the HTML report.
@@ -41,7 +41,7 @@ var (
 		markdown: "With *fencing*, each holder gets a larger number than the last, its *token*, and a guard in the " +
 			"database refuses reads and writes with a smaller one. Redlock calls its servers *masters*.",
 	}
-	plainCounterNote = footnote{Text: "Fencing is safe here with quorumlock's tokens, but not with a plain INCR."}
+	plainCounterNote = footnote{Text: "Fencing is safe with quorumlock's tokens, but not with a plain INCR counter."}
 	unexpectedNote   = footnote{Text: unexpectedMark + " This result was NOT expected."}
 )
 
@@ -151,8 +151,8 @@ func (r Results) publishedBreaksAtRestart() bool {
 // newClientNote explains the mark at one Redis's empty restart, and why Redlock is safe beside it.
 func (r Results) newClientNote() footnote {
 	return footnote{Text: english.Sentences(newClientMark,
-		"Only for a client that connects after the restart. If quorumlock notices it, that server has no vote for one lease.",
-		textIf(r.publishedBreaksAtRestart(), "Redlock as published is LOST in this row."))}
+		"Only for a client that connects after the restart. A server seen to restart has no vote for one lease.",
+		textIf(r.publishedBreaksAtRestart(), "Without that rule, as published, Redlock is LOST too."))}
 }
 
 // restartNote explains the row in which a server restarts empty.

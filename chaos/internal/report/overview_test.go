@@ -33,7 +33,7 @@ func TestOverviewShowsWhetherUpdatesWereLost(t *testing.T) {
 		{name: "a server restarts empty", want: "LOST†, safe, safe, safe"},
 		{name: "a server dies", want: "LOST, safe, safe, safe"},
 		{name: "is locking available while a server is down?", want: "no, yes"},
-		{name: "does the lock survive FLUSHALL on one server?", want: "no, yes, if 4 of 5 have it"},
+		{name: "does the lock survive FLUSHALL on one server?", want: "no, yes, if held on 4 of 5"},
 	}
 
 	rows := allRows(overviewRun())
@@ -152,9 +152,9 @@ func TestOverviewQualifiesAYesIfABareMajorityWouldNotSurvive(t *testing.T) {
 		verdict chaos.Outcome
 		want    string
 	}{
-		{scheme: "redlock", verdict: chaos.Holds, want: "yes, if 4 of 5 have it"},
-		{scheme: "redlock/3", verdict: chaos.Holds, want: "yes, if 3 of 3 have it"},
-		{scheme: "redlock/7", verdict: chaos.Holds, want: "yes, if 5 of 7 have it"},
+		{scheme: "redlock", verdict: chaos.Holds, want: "yes, if held on 4 of 5"},
+		{scheme: "redlock/3", verdict: chaos.Holds, want: "yes, if held on 3 of 3"},
+		{scheme: "redlock/7", verdict: chaos.Holds, want: "yes, if held on 5 of 7"},
 		{scheme: "redlock/1", verdict: chaos.Holds, want: "yes"},
 		{scheme: "redlock/2", verdict: chaos.Holds, want: "yes"},
 		{scheme: "redlock/4", verdict: chaos.Holds, want: "yes"},
@@ -194,7 +194,7 @@ func TestOverviewShowsTheRowThatStoredResultsMeasured(t *testing.T) {
 	assert.Contains(t, text, "one server's death does not stop the locking.")
 	assert.Contains(t, text, "WHERE version", "the advice on optimistic locking must stay")
 	assert.NotContains(t, text, "a server dies")
-	assert.NotContains(t, text, "Redlock has none")
+	assert.NotContains(t, text, "Redlock has no replicas")
 }
 
 func TestOverviewIgnoresRunsThatItsCellsDoNotNeed(t *testing.T) {
